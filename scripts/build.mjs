@@ -265,6 +265,14 @@ await cp('node_modules/node-pty', 'dist/terminals', {
   filter: (path) => TERMINALS.test(path),
 });
 
+// For a single character beyond Latin-1, V8 holds a whole bundle with two bytes for each character.
+// esbuild escapes them in strings, but not in regular expressions.
+for (const name of Object.values(files)) {
+  const [place] = /.{0,40}\P{ASCII}.{0,40}/u.exec(await readFile(`dist/${name}`, 'utf8')) ?? [];
+  if (place !== undefined)
+    throw new Error(`dist/${name} has a character beyond ASCII. Write it as \\uXXXX in: ${place}`);
+}
+
 // Collects the licences of all bundled packages.
 const inputs = builds.flatMap(({ metafile }) => Object.keys(metafile.inputs)).join('\n');
 const folders = new Set(inputs.match(/^.*node_modules\/(?:@[^/]+\/)?[^/]+(?=\/)/gm));

@@ -106,8 +106,9 @@ function spaceRemedy(line: string): string {
   return '. The line has a no-break space (U+00A0): type a plain space in its place';
 }
 
-/** Word processors write these in the place of plain quotes. */
-const TYPOGRAPHIC_QUOTES = /^[“”„‟«»‘’‚‹›]+|[“”„‟«»‘’‚‹›]+$/g;
+/** Word processors write these in the place of plain quotes: “”„‘’‚‹›«» and their like. */
+const TYPOGRAPHIC_QUOTES =
+  /^[\u2018-\u201F\u2039\u203A\u00AB\u00BB]+|[\u2018-\u201F\u2039\u203A\u00AB\u00BB]+$/g;
 
 /**
  * If a line's value lacks quotes, gives the end of an error message with the corrected line;

@@ -233,9 +233,9 @@ export const node: Toolchain = {
     },
     {
       of: 'node --test, tsx --test',
-      counts: /[#ℹ] skipped (\d+)$/,
+      counts: /[#\u2139] skipped (\d+)$/,
       // The summary counts neither a skipped `describe` nor the tests in it.
-      listsSkipped: /﹣ .| # SKIP(?<=ok \d+ - .{1,500})/,
+      listsSkipped: /\uFE63 .| # SKIP(?<=ok \d+ - .{1,500})/,
       namesTests: /^--test-(?:name-pattern|only)\b/,
     },
     {

@@ -7,8 +7,9 @@ const SHOWN_LINES_MAX = 3;
 const SHOWN_CHARS_MAX = 200;
 /** jest and vitest count files and snapshots in the same words as tests. */
 const COUNTS_OTHERS = /^\s*(?:Test Suites|Test Files|Snapshots)\b.*/gm;
-const PASSED = /(\d{1,9}) pass(?:ed|ing)?\b|^[#ℹ] pass (\d{1,9})$/gm;
-const FAILED = /(\d{1,9}) fail(?:ed|ing)?\b|^[#ℹ] fail (\d{1,9})$/gm;
+/** `node --test` begins its counts with `#` or `ℹ`. */
+const PASSED = /(\d{1,9}) pass(?:ed|ing)?\b|^[#\u2139] pass (\d{1,9})$/gm;
+const FAILED = /(\d{1,9}) fail(?:ed|ing)?\b|^[#\u2139] fail (\d{1,9})$/gm;
 /** Times, ports and temporary folders differ between any two runs. */
 const CHANGING = /\/(?:tmp|var\/folders)\/\S*\/|\d[\d.,]*(?: ?m?s\b)?/g;
 

@@ -14,7 +14,8 @@ import { type Caller, callOf, type ToolCall } from './tool-calls.ts';
 
 const OUTPUTS_SHOWN_MAX = 3;
 const LEADS_OUT = /^[~/]|^(?:[^*]*\/)?\.\.(?:\/|$)/;
-const COMPUTED_BY_SHELL = /[*…]/;
+/** A wildcard, or the `…` that stands for a substitution. */
+const COMPUTED_BY_SHELL = /[*\u2026]/;
 const TEMPORARY = /^(?:\/private)?\/(?:tmp|var\/tmp|var\/folders|dev\/shm)\//;
 
 export async function whatToolsChange(
@@ -45,7 +46,7 @@ function changesThatLeadOut({ folder, changes = [] }: ToolCall, cwd: string): Na
     ({ path, access }) => access === 'owner' || (LEADS_OUT.test(path) && !isScratch(path)),
   );
 
-  const isRelative = ({ path }: NamedFile): boolean => !/^[~/…]/.test(path);
+  const isRelative = ({ path }: NamedFile): boolean => !/^[~/\u2026]/.test(path);
   const folderFromCwd = relative(cwd, folder);
   return counted.map((file) =>
     isRelative(file) ? { ...file, path: join(folderFromCwd, file.path) } : file,

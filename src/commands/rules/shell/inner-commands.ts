@@ -202,7 +202,7 @@ function unwrapShell(name: string, args: readonly CommandArg[], input: Input): I
 }
 
 /** A shell line that begins with a substitution, as in `sh -c "$(curl …)"`. */
-const UNSEEN_PROGRAM = /^\s*(?:\$\(…\)|`…`)/;
+const UNSEEN_PROGRAM = /^\s*(?:\$\(\u2026\)|`\u2026`)/;
 
 /** @param words those after `-c`: maybe further options, then the line and its parameters */
 function unwrapShellLine(name: string, words: readonly CommandArg[]): InnerCommands {

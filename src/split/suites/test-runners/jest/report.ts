@@ -63,4 +63,4 @@ function casesOf({ file, tests, fault, options }: z.infer<typeof fileSchema>): T
 }
 
 const withoutHeading = (fault: string): string =>
-  stripVTControlCharacters(fault).replace(/^\s*● Test suite failed to run\s*/, '');
+  stripVTControlCharacters(fault).replace(/^\s*\u25CF Test suite failed to run\s*/, '');
