@@ -12,14 +12,12 @@ const FOUND_BYTES_MAX = 4 * MIB;
  * both.
  */
 const OVERLAP_BYTES = 256;
-/**
- * Each name costs a pass over the bytes, so beyond this much output only the last few chunks are
- * searched.
- */
+/** The search costs processor time, so beyond this much output only the last few chunks get it. */
 const HEAD_BYTES_MAX = 16 * MIB;
 const TAIL_CHUNKS_MAX = 16;
 /** An escape sequence for colours, without its first byte. */
 const COLOUR_CODE = /\[[\d;]*m/g;
+const NO_WORD = '';
 const WITHOUT_DEPENDENCIES = ['node_modules', '.venv', 'venv'].map(
   (folder) => `:(exclude,glob)**/${folder}/**`,
 );
@@ -27,12 +25,19 @@ const WITHOUT_DEPENDENCIES = ['node_modules', '.venv', 'venv'].map(
 /** Finds which of some variables the words of a command, its output or its project mention. */
 export class VariableMentions {
   readonly #unmentioned: Set<string>;
+  /** Most names are one word, but some are like `db.password`, and one may have no word at all. */
+  readonly #byFirstWord: ReadonlyMap<string, readonly string[]>;
+  /** Finds the words that begin as a name does, which spares a look at most words of the output. */
+  readonly #likelyWords: RegExp;
   #overlap = Buffer.alloc(0);
   #readBytes = 0;
   readonly #unsearchedChunks: Uint8Array[] = [];
 
   constructor(names: readonly string[]) {
     this.#unmentioned = new Set(names);
+    this.#byFirstWord = Map.groupBy(names, (name) => /\w+/.exec(name)?.[0] ?? NO_WORD);
+    const initials = new Set(this.#byFirstWord.keys().map((word) => word.charAt(0)));
+    this.#likelyWords = new RegExp(String.raw`\b[${[...initials].join('')}]\w*`, 'g');
   }
 
   /** Whether anything that was read so far mentions the name as a whole word. */
@@ -54,8 +59,11 @@ export class VariableMentions {
     const text = Buffer.concat([this.#overlap, bytes]);
     this.#overlap = text.subarray(-OVERLAP_BYTES);
 
-    for (const name of this.#unmentioned) {
-      if (hasWord(text, name)) this.#unmentioned.delete(name);
+    // Words have only ASCII, and Latin-1 is the fastest to decode.
+    const words = text.toString('latin1').replaceAll(COLOUR_CODE, ' ').match(this.#likelyWords);
+    for (const word of new Set(words).add(NO_WORD)) {
+      for (const name of this.#byFirstWord.get(word) ?? [])
+        if (name === word || hasWord(text, name)) this.#unmentioned.delete(name);
     }
   }
 }
