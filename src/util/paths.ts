@@ -26,6 +26,12 @@ export const SHIM_FOLDER_PREFIX = 'meshwork-shims-';
 export const isShimFolder = (entry: string): boolean => entry.includes(`/${SHIM_FOLDER_PREFIX}`);
 
 /**
+ * For `process.env`, `Object.keys` would look up each name, which is a search through the whole
+ * environment each time.
+ */
+export const variableNames = (variables: object): string[] => Object.getOwnPropertyNames(variables);
+
+/**
  * Removes the shims from a job's PATH. The job has a slot already, so it must run the real
  * programs.
  */
@@ -33,5 +39,9 @@ export function withoutShims<Value extends string | undefined>(
   variables: Readonly<Record<string, Value>>,
 ): Record<string, Value | string> {
   const real = variables['PATH']?.split(':').filter((entry) => !isShimFolder(entry));
-  return real === undefined ? { ...variables } : { ...variables, PATH: real.join(':') };
+  // `process.env` lists a name that is not UTF-8, but gives no value for it.
+  const entries = variableNames(variables)
+    .map((name) => [name, variables[name]])
+    .filter(([, value]) => value !== undefined);
+  return Object.fromEntries(real === undefined ? entries : [...entries, ['PATH', real.join(':')]]);
 }

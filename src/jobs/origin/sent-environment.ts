@@ -257,8 +257,9 @@ export class EnvironmentFilter {
     names: readonly string[],
   ): Promise<UndecidedSecret[]> {
     const submitter = await this.#submitterIn(roots, spec, environment ?? {});
+    const asked = new Set(names);
     const named = undecidedVariables(submitter).filter(
-      ({ name, kind }) => names.includes(name) && kind !== 'setting',
+      ({ name, kind }) => asked.has(name) && kind !== 'setting',
     );
     return asSecrets(named, submitter);
   }
@@ -300,6 +301,7 @@ export class EnvironmentFilter {
     if (found === null) return { inUse: undecided, wasSearched: false };
 
     const mentions = mentionsIn(spec.command, searched);
+    const foundByName = Map.groupBy(found, nameOf);
     const isUsed = async (variable: UndecidedVariable): Promise<boolean> => {
       const { name, kind } = variable;
       if (countsUnnamed(variable) || mentions.has(name)) return true;
@@ -308,7 +310,7 @@ export class EnvironmentFilter {
 
       // Without a path, a program may take a default, and its tests may pass on other data.
       const areSkipsCounted = use.areSkipsCounted && kind === 'secret';
-      const own = found.filter((one) => one.name === name);
+      const own = foundByName.get(name) ?? [];
       return isReadBy({ ...use, areSkipsCounted }, own, (names) => this.#namesIn(roots, names));
     };
     const areUsed = await Promise.all(undecided.map(isUsed));
@@ -340,14 +342,14 @@ export class EnvironmentFilter {
     });
 
     const hasSettings = all.some(({ kind }) => kind === 'setting');
-    const unnamed = hasSettings ? await this.unnamedIn([root], all.map(nameOf)) : [];
-    return all.filter(({ name, kind }) => kind !== 'setting' || !unnamed.includes(name));
+    const unnamed = new Set(hasSettings ? await this.unnamedIn([root], all.map(nameOf)) : []);
+    return all.filter(({ name, kind }) => kind !== 'setting' || !unnamed.has(name));
   }
 
   /** Those of the variables that no source names: none if the sources can't be searched. */
   async unnamedIn(roots: readonly string[], names: readonly string[]): Promise<string[]> {
     const found = await this.#namesIn(roots, names);
-    return found === null ? [] : names.filter((name) => !found.some((one) => one.name === name));
+    return found === null ? [] : [...new Set(names).difference(new Set(found.map(nameOf)))];
   }
 
   async #namesIn(roots: readonly string[], names: readonly string[]): SharedSearch['found'] {

@@ -27,7 +27,8 @@ export const linesToSetAside = (names: readonly string[] = NODE_VARIABLES): stri
   );
 
 export function takeBackVariables(env: NodeJS.ProcessEnv): void {
-  for (const key of Object.keys(env).filter((one) => one.startsWith(ASIDE_PREFIX))) {
+  // As `variableNames` of src/util does, since `Object.keys` is slow for `process.env`.
+  for (const key of Object.getOwnPropertyNames(env).filter((one) => one.startsWith(ASIDE_PREFIX))) {
     const [name = '', ...value] = (env[key] ?? '').split('=');
     delete env[key];
     env[name] = value.join('=');

@@ -1,5 +1,7 @@
 // Which of the submitter's variables every job inherits, and how exported bash functions and make's
 // flags are treated.
+import { variableNames } from '../../util/index.ts';
+
 type Variables = Readonly<Record<string, string | undefined>>;
 
 const INHERITED = /^(LANG|LC_[A-Z]+|TZ|TERM|CI|NODE_ENV)$/;
@@ -9,8 +11,9 @@ export const isInheritedVariable = (name: string): boolean => INHERITED.test(nam
 
 export function inheritedVariables(from: Variables): Record<string, string> {
   const env: Record<string, string> = {};
-  for (const [name, value] of Object.entries(from)) {
-    if (value !== undefined && isInheritedVariable(name)) env[name] = value;
+  for (const name of variableNames(from).filter(isInheritedVariable)) {
+    const value = from[name];
+    if (value !== undefined) env[name] = value;
   }
   return env;
 }
@@ -67,7 +70,7 @@ export function withoutWrappers<T extends Variables>(variables: T): T {
 
 export function exportedFunctions(variables: Variables): Functions {
   const found: [string, string][] = [];
-  for (const variable of Object.keys(variables)) {
+  for (const variable of variableNames(variables)) {
     const name = functionIn(variable);
     const body = FUNCTION_NAME.test(name) ? variables[variable] : undefined;
     if (body?.startsWith('() {') === true && !isWrapper(name, body)) found.push([name, body]);

@@ -35,6 +35,7 @@ export function undecidedVariables(submitter: Submitter): UndecidedVariable[] {
   // A proxy of /etc/environment needs no decision either, since most nodes have their own.
   const passed = filterEnv({ ...submitter, ofPam: [] });
   const settings = new Set(withheldSettings(passed, variables));
+  const tooMuch = new Set(passed.tooMuch);
 
   const kindOf = (name: string): UndecidedVariable['kind'] | null => {
     // `meshwork secrets` takes no other names.
@@ -48,7 +49,7 @@ export function undecidedVariables(submitter: Submitter): UndecidedVariable[] {
     return settings.has(name) ? 'setting' : null;
   };
   const whyOf = (name: string, kind: UndecidedVariable['kind']): UndecidedVariable['why'] => {
-    if (passed.tooMuch.includes(name)) return 'size';
+    if (tooMuch.has(name)) return 'size';
     if (kind === 'setting') return 'place';
     if (ofSkippedFiles.includes(name)) return 'skipped file';
     if (passed.withPasswords.includes(name)) return 'password in url';
@@ -93,11 +94,11 @@ export function asSecrets(
 ): UndecidedSecret[] {
   if (variables.length === 0) return [];
   const names = variables.map(({ name }) => name);
-  const sendable = sendableAmong(names, submitter);
+  const sendable = new Set(sendableAmong(names, submitter));
   return variables.map(({ name, why }) => ({
     name: wordFor(name),
     why: WHY_IT_COUNTS[why],
-    choice: sendable.includes(name) ? 'either' : 'skip only',
+    choice: sendable.has(name) ? 'either' : 'skip only',
   }));
 }
 
