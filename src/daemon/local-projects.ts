@@ -5,7 +5,6 @@ import { keptChangesNotices, type OnlyCopies } from '../protocol/sync/only-copie
 import type { PathViews } from '../processes/index.ts';
 import { libraryDifference, runsProgramsOf } from '../sync/rules/machine-fit.ts';
 import type { Receiver } from '../sync/rules/sent-dependencies.ts';
-import { storesIn } from '../sync/round/state/store-paths.ts';
 import { namesIn } from '../platform/files/if-there.ts';
 import { whenResponsive } from '../platform/files/user-files.ts';
 import {
@@ -28,6 +27,7 @@ import {
   SecretDecisions,
   settingsOf,
   type ShelfTerms,
+  storesIn,
   TemporaryProjects,
   TreeJobs,
   TreeSessions,

@@ -41,6 +41,7 @@ export { SecretDecisions, variableKey } from './origin/secret-decisions.ts';
 export { variablesOfExcludedFiles, variablesOfSkippedFiles } from './origin/skipped-files.ts';
 export { WorkTrees } from './origin/work-trees.ts';
 export { TreeJobs } from './origin/tree-jobs.ts';
+export { storesIn } from './round/state/store-paths.ts';
 export type { Project } from './thread/executor-interface.ts';
 export type { ExecutorFiles } from './thread/executor-operations.ts';
 export type { ShelfTerms, ShelvedJob, Unshelved, UndoRequest } from './thread/origin-interface.ts';

@@ -11,7 +11,7 @@ const ROOT = resolve(import.meta.dirname, '../..');
  */
 const MAY_TOUCH: Record<string, string> = {
   'what is in MESHWORK_HOME': `processes/runner/* settings/* mesh/audit/* daemon/daemon-log daemon/migration/* daemon/load-history platform/program-hash platform/files/disk-clock commands/environment/git-identity commands/environment/time-zone platform/storage/* mesh/identity/* jobs/cluster/*
-    client/api-client daemon/doctor/disks split/history split/split-facts daemon/control/server daemon/daemon daemon/drain-control mesh/stored-state
+    client/api-client daemon/doctor/disks split/history split/split-facts daemon/control/server daemon/daemon daemon/drain-control daemon/local-projects mesh/stored-state
     jobs/executor/check-codes jobs/origin/history/tries-by-hand jobs/origin/history/history-file jobs/origin/journal/variable-files sync/origin/project-registry sync/origin/secret-decisions
     sync/origin/tree-jobs processes/copied-runner processes/runner-start processes/views/made-paths
     sync/thread/sync-thread platform/files/disk-space platform/files/file-fault platform/files/plain-path platform/files/replace-file platform/ssh
