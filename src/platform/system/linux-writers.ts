@@ -1,7 +1,8 @@
 // Finds out which files other processes are writing on Linux, through descriptors or through memory.
-import { readFileSync, readlinkSync, statSync } from 'node:fs';
+import { lstatSync, readFileSync, readlinkSync, statSync } from 'node:fs';
 import { basename } from 'node:path';
 import { ifThere, namesIn, textIn, UNREADABLE } from '../files/if-there.ts';
+import { hasSleptSince, type RunTimes, runTimesOf } from './linux-run-times.ts';
 import { allPids, readProc, statOf } from './proc-files.ts';
 import type { FileIdentity } from './system-interface.ts';
 
@@ -12,6 +13,12 @@ const WRITING = 0o3;
  * path.
  */
 const WRITABLE_MAPPING = /w[x-]s [\da-f]+ ([\da-f]+):([\da-f]+) (\d+) +(\/[^\n]*)/g;
+/** The link of a descriptor in /proc has this permission if it is open for writing. */
+const OWNER_MAY_WRITE = 0o200;
+/** To prove that a thread has slept takes as long as to read this many descriptors. */
+const DESCRIPTORS_PER_THREAD = 4;
+/** The target of a descriptor such as a socket or a pipe is no path. */
+const NO_FILE = /^[^/]/;
 const ANY_DISK = '*';
 /** PF_KTHREAD among the flags in /proc/PID/stat: see the kernel's sched.h. */
 const KERNEL_THREAD = 0x20_0000;
@@ -37,22 +44,27 @@ export function writtenInodes(files: readonly FileIdentity[]): ReadonlySet<numbe
 
   const written = new Set<number>();
   for (const pid of pidsThatMayWrite()) {
-    for (const opened of openedForWriting(pid, mayBeWanted))
+    const { descriptors, mappings } = lookAt(pid);
+    for (const opened of openedForWriting(pid, descriptors, mayBeWanted))
       if (isWanted(opened)) written.add(opened.ino);
     // On Btrfs and overlayfs a mapping has another device than `stat` gives, so the name may stand
     // in for that.
-    for (const mapped of writableMappingsOf(pid))
+    for (const mapped of mappings)
       if (isWanted(mapped) || names.has(mapped.name)) written.add(mapped.ino);
   }
   return written;
 }
 
 /** The files that a process has open for writing, among those whose paths pass `mayBeWanted`. */
-function openedForWriting(pid: number, mayBeWanted: (path: string) => boolean): Inode[] {
+function openedForWriting(
+  pid: number,
+  descriptors: readonly string[],
+  mayBeWanted: (path: string) => boolean,
+): Inode[] {
   const opened: Inode[] = [];
-  for (const fd of namesIn(`/proc/${pid}/fd`, UNREADABLE)) {
+  for (const fd of descriptors) {
     const link = `/proc/${pid}/fd/${fd}`;
-    const path = ifThere(() => readlinkSync(link, 'latin1'), UNREADABLE) ?? '';
+    const path = targetOf(link);
     if (!path.startsWith('/') || !mayBeWanted(path) || !isForWriting(pid, fd)) continue;
 
     const stat = ifThere(() => statSync(link), UNREADABLE);
@@ -60,6 +72,9 @@ function openedForWriting(pid: number, mayBeWanted: (path: string) => boolean): 
   }
   return opened;
 }
+
+const targetOf = (link: string): string =>
+  ifThere(() => readlinkSync(link, 'latin1'), UNREADABLE) ?? '';
 
 function isForWriting(pid: number, fd: string): boolean {
   const info = textIn(`/proc/${pid}/fdinfo/${fd}`, UNREADABLE) ?? '';
@@ -90,31 +105,63 @@ interface MappedFile extends Inode {
   readonly name: string;
 }
 
+interface KnownProcess {
+  /** Only their numbers are kept, since another process may rename their files. */
+  readonly descriptors: readonly string[];
+  /** Whether the descriptors that can't write to a file have been taken out. */
+  readonly isSifted: boolean;
+  /** The files that it can write through memory, which needs no open descriptor. */
+  readonly mappings: readonly MappedFile[];
+  /** The process's start, its page faults and the size of its memory. */
+  readonly activity: string;
+  readonly isKernelThread: boolean;
+  /** Whether it has so few threads that a proof of their sleep costs less than reading it anew. */
+  readonly isWorthProof: boolean;
+  /** From before the descriptors and mappings were read. */
+  readonly runTimes: RunTimes | null;
+}
+
 /** What was last read of each living process. */
-const knownProcesses = new Map<
-  number,
-  {
-    /** The process's start, its page faults and the size of its memory. */
-    readonly activity: string;
-    readonly files: readonly MappedFile[];
-    readonly isKernelThread: boolean;
-  }
->();
+const knownProcesses = new Map<number, KnownProcess>();
+
+/** Most processes sleep, and one that has not run since it was read has opened nothing. */
+function lookAt(pid: number): KnownProcess {
+  const known = knownProcesses.get(pid);
+  const hasSlept = known !== undefined && known.runTimes !== null && hasSleptSince(known.runTimes);
+  const present = hasSlept ? sifted(pid, known) : readProcess(pid, known);
+  knownProcesses.set(pid, present);
+  return present;
+}
+
+/** Sifting costs more than one reading, so it waits until a process is seen to sleep. */
+function sifted(pid: number, known: KnownProcess): KnownProcess {
+  if (known.isSifted) return known;
+  const descriptors = known.descriptors.filter((fd) => {
+    const link = `/proc/${pid}/fd/${fd}`;
+    const mode = ifThere(() => lstatSync(link).mode, UNREADABLE) ?? OWNER_MAY_WRITE;
+    return (mode & OWNER_MAY_WRITE) !== 0 && !NO_FILE.test(targetOf(link));
+  });
+  return { ...known, descriptors, isSifted: true };
+}
 
 /**
- * The files that a process can write through memory, which needs no open descriptor. The list of
- * all mappings is long, and most processes sleep. One that maps a file grows, and its first write
- * is a page fault; only then is it read anew.
+ * The list of all mappings is long. A process that maps a file grows, and its first write is a page
+ * fault; only then is that list read anew.
  */
-function writableMappingsOf(pid: number): readonly MappedFile[] {
-  const { flags, minorFaults, majorFaults, startTicks, virtualBytes } = statOf(pid);
+function readProcess(pid: number, known: KnownProcess | undefined): KnownProcess {
+  const runTimes = known?.isWorthProof === true ? runTimesOf(pid) : null;
+  const descriptors = namesIn(`/proc/${pid}/fd`, UNREADABLE);
+  const { flags, minorFaults, majorFaults, startTicks, virtualBytes, threadCount } = statOf(pid);
   const activity = [startTicks, minorFaults, majorFaults, virtualBytes].join(' ');
-  const known = knownProcesses.get(pid);
-  if (known?.activity === activity) return known.files;
-  const files = readWritableMappings(pid);
-  const isKernelThread = (Number(flags) & KERNEL_THREAD) !== 0;
-  knownProcesses.set(pid, { activity, files, isKernelThread });
-  return files;
+  return {
+    descriptors,
+    isSifted: false,
+    mappings: known?.activity === activity ? known.mappings : readWritableMappings(pid),
+    activity,
+    isKernelThread: (Number(flags) & KERNEL_THREAD) !== 0,
+    isWorthProof: Number(threadCount) * DESCRIPTORS_PER_THREAD <= descriptors.length,
+    runTimes,
+  };
 }
 
 function readWritableMappings(pid: number): MappedFile[] {

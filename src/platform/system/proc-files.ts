@@ -66,6 +66,7 @@ export function statOf(pid: number | 'self' | `${number}/task/${string}`) {
     majorFaults: fields[9],
     userTicks: fields[11],
     systemTicks: fields[12],
+    threadCount: fields[17],
     startTicks: fields[19],
     virtualBytes: fields[20],
     codeStart: fields[23],
