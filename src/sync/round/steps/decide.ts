@@ -163,11 +163,12 @@ async function findOpenFiles(
   // job's end, and while changes there have yet to come home.
   const mayHaveWritersThere =
     !isTreeIdle(situation) || request.isThorough || syncState.pending.all.size > 0;
-  const [openHere, openThere] = await Promise.all([
-    store.endpoint.beingWritten(filesWithUnits(states.here, pathsWhere(plan, mattersHere))),
+  // The question here blocks this thread, so the call to the tree has to leave first.
+  const [openThere, openHere] = await Promise.all([
     tree.beingWritten(
       mayHaveWritersThere ? filesWithUnits(states.there, pathsWhere(plan, mattersThere)) : [],
     ),
+    store.endpoint.beingWritten(filesWithUnits(states.here, pathsWhere(plan, mattersHere))),
   ]);
   return { here: openHere, there: openThere };
 }
