@@ -12,14 +12,15 @@ export class McpSession {
 
   /**
    * @param project the agent's folder
+   * @param words the command that starts the server
    * @returns {Promise<string[]>} the names of the tools
    */
-  async connect(env, project) {
+  async connect(env, project, [command, ...args] = [process.execPath, CLI_PATH, 'mcp']) {
     const client = new Client({ name: 'meshwork-demo', version: '1' });
     this.#client = client;
     const transport = new StdioClientTransport({
-      command: process.execPath,
-      args: [CLI_PATH, 'mcp'],
+      command,
+      args,
       cwd: project,
       env: { ...env, CLAUDE_PROJECT_DIR: project },
       stderr: 'inherit',

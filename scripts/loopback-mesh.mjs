@@ -84,7 +84,9 @@ export class LoopbackMesh {
   #starting = Promise.resolve();
   #removing = false;
 
-  constructor(prefix) {
+  /** @param cliPath the build of meshwork that its nodes run */
+  constructor(prefix, cliPath = CLI_PATH) {
+    this.cliPath = cliPath;
     this.folder = realpathSync(mkdtempSync(join(tmpdir(), prefix)));
     this.homes = new Map();
   }
@@ -96,7 +98,7 @@ export class LoopbackMesh {
 
   /** Runs `meshwork …` at that node. */
   cli(name, ...args) {
-    return runProgram(process.execPath, [CLI_PATH, ...args], { env: this.environmentOf(name) });
+    return runProgram(process.execPath, [this.cliPath, ...args], { env: this.environmentOf(name) });
   }
 
   async cliOrFail(name, ...args) {
@@ -148,7 +150,7 @@ export class LoopbackMesh {
       writeFileSync(env.MESHWORK_FACTS_FILE, JSON.stringify(facts));
     }
     const words = [
-      CLI_PATH,
+      this.cliPath,
       'up',
       '--name',
       name,

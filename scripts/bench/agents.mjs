@@ -7,11 +7,13 @@ import { bySsh } from './checkout.mjs';
 import { LINKS } from './network.mjs';
 import { check } from './programs.mjs';
 import { git, GIT_ENVIRONMENT, makeRepository } from './projects.mjs';
-import { mean, median, scaled, seconds, sum, verdict } from './report.mjs';
-import { meshwork, runThere, untilCalm, whileBusy, withTestbed } from './testbed.mjs';
+import { figure, mean, median, scaled, seconds, sum, verdict } from './report.mjs';
+import { meshwork, runThere, settle, untilCalm, whileBusy, withTestbed } from './testbed.mjs';
+import { handOver } from './turns.mjs';
 import { chooseTests, installZod, passedIn, VERSIONS } from './zod.mjs';
 
-const ROUNDS = 3;
+/** A trial makes each of these samples shorter, but takes as many. */
+const ROUNDS = 5;
 const TURNS = 3;
 export const CHECK = ['npm', 'test'];
 const TEST_FILES = ['string', 'number', 'object', 'checks', 'codec'].map(
@@ -120,16 +122,17 @@ async function measureCase(bed, agents, { loops, thereByHand }, scale) {
     (at) => (at < thereByHand ? WAYS.ssh : WAYS.plain),
   ];
   const means = contenders.map(() => []);
-  for (let round = 0; round < scaled(ROUNDS, scale); round++) {
+  for (let round = 0; round < ROUNDS; round++) {
     for (const [index, wayOf] of contenders.entries()) {
       // Otherwise meshwork would place its first checks by the load of the way before. A trial
       // may run on a machine that is never calm.
-      if (wayOf() === WAYS.auto && scale === 1) await untilCalm(bed.mesh);
+      if (wayOf() === WAYS.auto) await (scale === 1 ? untilCalm(bed.mesh) : settle());
       const waits = await whileBusy(bed.here, loops, () =>
         Promise.all(agents.map((agent, at) => agent.work(wayOf(at), thinkingOf(at, round, scale)))),
       );
       means[index].push(mean(waits.flat()));
     }
+    await handOver();
   }
   return means.map(median);
 }
@@ -145,11 +148,18 @@ async function measure(bed, scale) {
       oneCase,
       scale,
     );
-    const cellOf = (ms) => `${seconds(ms)}, ${(ms / plain).toFixed(2)} ×`;
+    const cellOf = (ms) => figure(ms, `${seconds(ms)}, ${(ms / plain).toFixed(2)} ×`);
     const target = verdict('≤ by hand', auto <= byHand);
-    const checks = scaled(ROUNDS, scale) * scaled(TURNS, scale) * oneCase.count;
+    const checks = ROUNDS * scaled(TURNS, scale) * oneCase.count;
     const sent = `${sum(agents.map(({ checksThere }) => checksThere))} of ${checks}`;
-    rows.push([oneCase.title, seconds(plain), cellOf(auto), cellOf(byHand), target, sent]);
+    rows.push([
+      oneCase.title,
+      figure(plain, seconds(plain)),
+      cellOf(auto),
+      cellOf(byHand),
+      target,
+      sent,
+    ]);
   }
   return rows;
 }

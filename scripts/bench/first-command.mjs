@@ -7,7 +7,7 @@ import { withTestbed } from './testbed.mjs';
 
 const ROUNDS = 3;
 /** The highest ratios to ssh and rsync. */
-const TARGETS = { project: 1.5, workTree: 1 };
+const TARGETS = { project: 1, workTree: 0.7 };
 
 /** Each project is a repository of its own, so none gains from the ones before it. */
 async function timeFirstCommands(bed, rounds) {

@@ -5,6 +5,9 @@
 //     npm run bench -- --skip short-command --skip split   all but these parts
 //     npm run bench -- --only streams --link far           one part, on one link
 //     npm run bench -- --only first-sync --scale 0.02      a trial with small trees, short pauses and few repeats
+//     npm run bench -- --beside ../old/dist/cli.js         in turns with another build
+//
+// With --beside, each part runs twice, on two testbeds, and the runs take turns after each round.
 //
 // It needs Linux and two cores. A missed target is only reported: it fails if it cannot measure, or
 // a command did not do its work. The other parts are measured all the same. Its files take up to
@@ -12,22 +15,23 @@
 import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { cpus, loadavg, release, tmpdir, totalmem } from 'node:os';
-import { basename, isAbsolute } from 'node:path';
+import { basename, isAbsolute, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
-import { leaveCleanly } from '../loopback-mesh.mjs';
+import { CLI_PATH, leaveCleanly } from '../loopback-mesh.mjs';
 import { agents } from './agents.mjs';
 import { builds } from './builds.mjs';
 import { cluster } from './cluster.mjs';
 import { estimates } from './estimates.mjs';
 import { firstCommand, firstOnMacs } from './first-command.mjs';
+import { idleMemory } from './idle-memory.mjs';
 import { idleMesh } from './idle-mesh.mjs';
 import { firstSync, insert, unchanged } from './large-projects.mjs';
 import { liveJob } from './live-job.mjs';
 import { LINKS, linkKind } from './network.mjs';
 import { overhead } from './overhead.mjs';
 import { CORES, SEARCH_PATH } from './programs.mjs';
-import { seconds, table } from './report.mjs';
+import { rowsBeside, seconds, table } from './report.mjs';
 import { roundTrips } from './round-trips.mjs';
 import { shortCommand } from './short-command.mjs';
 import { slowLink } from './slow-link.mjs';
@@ -36,7 +40,7 @@ import { split } from './split.mjs';
 import { streams } from './streams.mjs';
 import { testFirst } from './test-first.mjs';
 import { abandonTestbeds } from './testbed.mjs';
-import { takingTurns } from './turns.mjs';
+import { pause, takingTurns, withEachBuild } from './turns.mjs';
 import { unequal } from './unequal.mjs';
 import { usualProject } from './usual-project.mjs';
 
@@ -50,6 +54,7 @@ import { usualProject } from './usual-project.mjs';
 const ALONE = {
   agents,
   'test-first': testFirst,
+  'idle-memory': idleMemory,
   'idle-mesh': idleMesh,
   'usual-project': usualProject,
   overhead,
@@ -98,8 +103,9 @@ function readOptions() {
     skip: list([]),
     link: list(Object.keys(LINKS)),
     scale: { type: 'string', default: '1' },
+    beside: { type: 'string' },
   };
-  const { only, skip, link, scale } = parseArgs({ options }).values;
+  const { only, skip, link, scale, beside } = parseArgs({ options }).values;
   const check = (what, names, known) => {
     const unknown = names.find((name) => !Object.hasOwn(known, name));
     if (unknown !== undefined)
@@ -109,10 +115,13 @@ function readOptions() {
   check('link', link, LINKS);
   if (!(Number(scale) > 0 && Number(scale) <= 1))
     throw new Error(`--scale is above 0 and at most 1, not ${scale}`);
+  if (beside !== undefined && !existsSync(beside))
+    throw new Error(`there is no ${beside}: give --beside the dist/cli.js of another build`);
   return {
     names: Object.keys(PARTS).filter((name) => only.includes(name) && !skip.includes(name)),
     links: link.map((name) => LINKS[name]),
     scale: Number(scale),
+    beside: beside === undefined ? null : resolve(beside),
   };
 }
 
@@ -138,7 +147,7 @@ function checkMachine(names) {
 const fileSystemOf = (folder) =>
   spawnSync('findmnt', ['-no', 'FSTYPE', '--target', folder], { encoding: 'utf8' }).stdout?.trim();
 
-function introduction(scale) {
+function introduction({ scale, beside }) {
   const machine = [
     new Date().toISOString().slice(0, 10),
     `${cpus().length} cores (${cpus()[0].model})`,
@@ -149,7 +158,12 @@ function introduction(scale) {
     `files on ${fileSystemOf(tmpdir())}`,
   ];
   const trial = scale === 1 ? '' : `\n**A trial** at ${scale} of the real sizes.`;
-  return `${machine.join(', ')}.\nTwo nodes have a core each. The link between them is ${linkKind().description}.${trial}`;
+  const brackets =
+    beside === null
+      ? ''
+      : `\nIn brackets: the figure of ${beside}, and the change from it. A change of a peer's figure is noise. ` +
+        'While two builds take turns, they share the pages of Node.js, which lowers the PSS of both.';
+  return `${machine.join(', ')}.\nTwo nodes have a core each. The link between them is ${linkKind().description}.${trial}${brackets}`;
 }
 
 // On many systems /tmp is kept in memory.
@@ -165,12 +179,18 @@ checkMachine(options.names);
 const isLeaving = leaveCleanly(abandonTestbeds);
 // An error that no part waits for, as in a timer, must not end the parts that are still to come.
 process.on('uncaughtException', (error) => reportFailure(error.stack));
-console.log(introduction(options.scale));
+console.log(introduction(options));
 
 function reportFailure(text) {
   if (isLeaving()) return;
   console.error(`npm run bench: ${text}`);
   process.exitCode = 1;
+}
+
+async function rowsOf(part) {
+  if (options.beside === null) return part.measure({ ...options, fillPause });
+  const work = () => part.measure({ ...options, fillPause: pause });
+  return rowsBeside(...(await withEachBuild([CLI_PATH, options.beside], work)));
 }
 
 let shown = null;
@@ -179,7 +199,7 @@ async function measure(name) {
   if (isLeaving()) return;
   const began = performance.now();
   try {
-    const rows = await PARTS[name].measure({ ...options, fillPause });
+    const rows = await rowsOf(PARTS[name]);
     console.log(table(PARTS[name].table, rows, PARTS[name].table !== shown));
     shown = PARTS[name].table;
     console.error(`… ${name} took ${seconds(performance.now() - began)}`);
@@ -212,6 +232,11 @@ async function measureTheRest() {
   }
 }
 
-for (const name of chosenOf(ALONE)) await measure(name);
-const pausing = chosenOf(PAUSING).map((name) => takingTurns(() => measure(name)));
-await Promise.all([...pausing, measureTheRest()]);
+if (options.beside === null) {
+  for (const name of chosenOf(ALONE)) await measure(name);
+  const pausing = chosenOf(PAUSING).map((name) => takingTurns(() => measure(name)));
+  await Promise.all([...pausing, measureTheRest()]);
+} else {
+  // The turns go to the two builds, so no part fills another's pause.
+  for (const name of options.names) await measure(name);
+}

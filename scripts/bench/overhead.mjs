@@ -1,14 +1,13 @@
-// What meshwork costs when there is next to no work: an idle node, one `true`, and a thousand.
+// What meshwork costs when there is next to no work: one `true`, and a thousand.
 import { readFileSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
-import { daemonPids, memoryMib } from './daemon-costs.mjs';
 import { LINKS } from './network.mjs';
 import { check, inTurns } from './programs.mjs';
-import { comparison, scaled, verdict } from './report.mjs';
+import { comparison, scaled } from './report.mjs';
 import { meshwork, runThere, withTestbed } from './testbed.mjs';
 
-const IDLE_MS = 10_000;
-const IDLE_MIB_MAX = 120;
+/** A new daemon looks at its machine and its tools, which would slow the first commands. */
+const SETTLING_MS = 10_000;
 const STARTS = 15;
 const ITEMS = 1000;
 const SLOTS = 2;
@@ -33,10 +32,8 @@ export const mapOf = (bed, count, cwd) =>
   batchOf(bed, count, cwd, (log) => meshwork('map', '--on', 'there', ...log, 'true {}'));
 
 async function measure(bed, scale) {
-  const { here, ssh, mesh, path } = bed;
-  const pids = await daemonPids(mesh);
-  await delay(IDLE_MS * scale);
-  const idleMib = Math.max(...pids.map(memoryMib));
+  const { here, ssh, path } = bed;
+  await delay(SETTLING_MS * scale);
 
   const echo = (words) => ({
     run: () => here.run(words),
@@ -62,14 +59,6 @@ async function measure(bed, scale) {
       `\`map\` of ${count} × \`true\``,
       'GNU parallel over open ssh',
       ...comparison(...batches, 0.5),
-    ],
-    [
-      'memory of an idle daemon and runner (PSS)',
-      '',
-      `${idleMib.toFixed(0)} MiB`,
-      '',
-      '',
-      verdict(`≤ ${IDLE_MIB_MAX} MiB`, idleMib <= IDLE_MIB_MAX),
     ],
   ];
 }

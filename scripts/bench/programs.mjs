@@ -4,6 +4,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
 import { plainEnvironment, signal } from '../loopback-mesh.mjs';
 import { median } from './report.mjs';
+import { handOver } from './turns.mjs';
 
 /** No program lives longer, also not one that holds a testbed through its pauses. */
 export const RUN_MS_MAX = 60 * 60_000;
@@ -63,6 +64,7 @@ export async function inTurns({ rounds, warmUps = 0 }, contenders) {
       if (round >= warmUps) times[index].push(performance.now() - began);
       await verify(round, result);
     }
+    await handOver();
   }
   return times.map(median);
 }
@@ -73,6 +75,7 @@ export async function inTurns({ rounds, warmUps = 0 }, contenders) {
  */
 export class Programs {
   #running = new Set();
+  #sessions = [];
   #isEnding = false;
 
   /** @returns what the program has written so far, and `ended`, which gives its exit code */
@@ -124,6 +127,12 @@ export class Programs {
     return { pid: program.pid, match: match() };
   }
 
+  /** For a program that a library starts: `end` begins with `session.close()`. */
+  closeAtEnd(session) {
+    check(!this.#isEnding, 'the benchmark is ending');
+    this.#sessions.push(session);
+  }
+
   /** The programs that run with this MESHWORK_HOME. */
   pidsAt(home) {
     return [...this.#running].filter((program) => program.home === home).map(({ pid }) => pid);
@@ -132,6 +141,7 @@ export class Programs {
   /** Ends the latest first, so that a client ends before its server. */
   async end() {
     this.#isEnding = true;
+    for (const session of this.#sessions) await session.close();
     for (const program of [...this.#running].toReversed()) {
       for (const name of ['SIGTERM', 'SIGKILL']) {
         if (this.#running.has(program)) signal(-program.pid, name);

@@ -14,11 +14,33 @@ export const seconds = (ms) => `${(ms / 1000).toFixed(1)} s`;
 export const duration = (ms) => (ms < 2000 ? milliseconds(ms) : seconds(ms));
 export const verdict = (target, isMet) => `${target}: ${isMet ? 'met' : '**missed**'}`;
 
+/** A cell with a measured value. `--beside` compares these between the builds. */
+export const figure = (value, text) => ({ value, toString: () => text });
+export const mebibytes = (mib) => figure(mib, `${mib.toFixed(0)} MiB`);
+
+const PERCENT = new Intl.NumberFormat('en', { style: 'percent', signDisplay: 'exceptZero' });
+
+/**
+ * Adds the other build's figure to each figure, and the change from that to this one. The other
+ * build's row follows if there is no figure to compare.
+ */
+export function rowsBeside(rows, otherRows) {
+  const isFigure = (cell) => cell?.value !== undefined;
+  const cellBeside = (cell, other) =>
+    isFigure(cell) ? `${cell} (${other}; ${PERCENT.format(cell.value / other.value - 1)})` : cell;
+  return rows.flatMap((row, at) => {
+    const other = otherRows[at];
+    if (!row.some(isFigure)) return [row, other.with(0, `the other build: ${other[0]}`)];
+    return [row.map((cell, column) => cellBeside(cell, other[column]))];
+  });
+}
+
 /** The cells that compare two times: ours, theirs, the ratio, and its target if it has one. */
 export function comparison(ours, theirs, ratioMax) {
   const ratio = ours / theirs;
   const target = ratioMax === undefined ? '' : verdict(`≤ ${ratioMax} ×`, ratio <= ratioMax);
-  return [duration(ours), duration(theirs), `${ratio.toFixed(2)} ×`, target];
+  const times = [ours, theirs].map((ms) => figure(ms, duration(ms)));
+  return [...times, `${ratio.toFixed(2)} ×`, target];
 }
 
 /** @param hasHead false if the rows continue the table that was printed last */

@@ -5,7 +5,15 @@ import { checkDependenciesArrived, copyCheckout, editAndRun } from './checkout.m
 import { daemonPids, memoryMib, processorMs } from './daemon-costs.mjs';
 import { LINKS } from './network.mjs';
 import { check, inTurns } from './programs.mjs';
-import { comparison, duration, median, milliseconds, scaled, verdict } from './report.mjs';
+import {
+  comparison,
+  duration,
+  mebibytes,
+  median,
+  milliseconds,
+  scaled,
+  verdict,
+} from './report.mjs';
 import { meshwork, withTestbed } from './testbed.mjs';
 import { pause } from './turns.mjs';
 
@@ -152,7 +160,7 @@ function costRowsOf(linux, { mib, minutes, idleShare }) {
       '',
       extra,
     ],
-    ['', 'memory of a daemon and its runner (PSS)', `${mib.toFixed(0)} MiB`, '', '', memory],
+    ['', 'memory of a daemon and its runner (PSS)', mebibytes(mib), '', '', memory],
     [
       '',
       `their processor time during the ${minutes} minutes`,

@@ -3,9 +3,10 @@
 import { echoTimes } from './keys.mjs';
 import { LINKS, titleOf } from './network.mjs';
 import { check } from './programs.mjs';
-import { median, milliseconds, percentile, scaled, verdict } from './report.mjs';
+import { figure, median, milliseconds, percentile, scaled, verdict } from './report.mjs';
 import { freePort } from './ssh.mjs';
 import { meshwork, probe, runThere, withTestbed } from './testbed.mjs';
+import { handOver } from './turns.mjs';
 
 const STREAM_MS = 5000;
 const STREAM_MS_MIN = 2000;
@@ -26,6 +27,7 @@ async function measureLink(bed, link, scale) {
       arrived.mbits !== null && arrived.mbits < 1.5 * link.mbits,
       'the bytes did not take the link',
     );
+    await handOver();
     return arrived.mbits;
   };
   const plainPort = await bed.portTo(await serve(there.address));
@@ -47,22 +49,26 @@ async function measureLink(bed, link, scale) {
 
   const echoes = await echoTimes(bed, scaled(KEYS, scale, 10));
   check(Math.min(...echoes) >= link.roundTripMs, 'the keys did not take the link');
+  await handOver();
   const rate = (mbits) =>
     `${mbits.toFixed(0)} Mbit/s, ${(mbits / link.mbits).toFixed(2)} of the link`;
   // At the rate of the LAN, a stream is bound by the nodes' cores.
   const filled = (mbits) => [
-    rate(mbits),
+    figure(mbits, rate(mbits)),
     link === LINKS.lan ? '' : verdict(`≥ ${SHARE_MIN}`, mbits >= SHARE_MIN * link.mbits),
   ];
   const echoMax = roundTripMs + ECHO_EXTRA_MS_MAX;
   return [
-    [titleOf(link), 'plain TCP', `${milliseconds(roundTripMs)}, ${rate(plain)}`],
+    [titleOf(link), 'plain TCP', figure(plain, `${milliseconds(roundTripMs)}, ${rate(plain)}`)],
     ['', 'output of a command', ...filled(output)],
     ['', 'a forwarded port', ...filled(forwarded)],
     [
       '',
       'echo of a key in `shell`',
-      `${milliseconds(median(echoes))} (p90 ${milliseconds(percentile(echoes, 0.9))})`,
+      figure(
+        median(echoes),
+        `${milliseconds(median(echoes))}, p90 ${milliseconds(percentile(echoes, 0.9))}`,
+      ),
       verdict(`≤ ${milliseconds(echoMax)}`, median(echoes) <= echoMax),
     ],
   ];

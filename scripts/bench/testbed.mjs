@@ -4,12 +4,13 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { loadSources } from '../load-sources.mjs';
-import { CLI_PATH, LoopbackMesh, signal } from '../loopback-mesh.mjs';
+import { LoopbackMesh, signal } from '../loopback-mesh.mjs';
 import { helper, linkKind } from './network.mjs';
 import { check, ENVIRONMENT, Programs, until } from './programs.mjs';
 import { startSsh } from './ssh.mjs';
+import { measuredBuild } from './turns.mjs';
 
-export const meshwork = (...words) => [process.execPath, CLI_PATH, ...words];
+export const meshwork = (...words) => [process.execPath, measuredBuild().cliPath, ...words];
 export const runThere = (...words) => meshwork('run', '--on', 'there', '--', ...words);
 export const probe = (...words) => [process.execPath, helper('probe.mjs'), ...words.map(String)];
 
@@ -17,10 +18,13 @@ const CALM_PERCENT = 15;
 /** Asking for the status loads the node's one core, and shows in its load for this long. */
 const SETTLE_MS = 2200;
 
+/** Waits until the load of earlier work can have gone from a node's reports. */
+export const settle = () => delay(SETTLE_MS);
+
 /** Waits until no node reports the load of earlier work any more. */
 export const untilCalm = (mesh) =>
   until('calm nodes', async () => {
-    await delay(SETTLE_MS);
+    await settle();
     const { nodes } = await mesh.status('here');
     return nodes.every(({ cpu_percent: percent }) => percent < CALM_PERCENT);
   });
@@ -153,7 +157,7 @@ export const withTestbed = (settings, use) =>
  */
 export async function withMesh(use, removeMore) {
   check(!isAbandoned, 'the benchmark is ending');
-  const mesh = new LoopbackMesh('mw-bench-');
+  const mesh = new LoopbackMesh('mw-bench-', measuredBuild().cliPath);
   const programs = new Programs();
   let removal;
   const remove = () =>

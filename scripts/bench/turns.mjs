@@ -1,6 +1,8 @@
-// Parts with pauses are under way at the same time. Only the one whose turn it is may work, so
-// nothing but idle daemons runs beside what is timed.
+// Parts with pauses are under way at the same time, and so are the two builds of `--beside`. Only
+// the one whose turn it is may work, so nothing but idle daemons runs beside what is timed.
+import { AsyncLocalStorage } from 'node:async_hooks';
 import { setTimeout as delay } from 'node:timers/promises';
+import { CLI_PATH } from '../loopback-mesh.mjs';
 
 /** Settles once all turns that were asked for so far are over. */
 let lastTurn = Promise.resolve();
@@ -29,5 +31,30 @@ export async function pause(ms) {
   console.error(`… pausing for ${Math.round(ms / 1000)} s`);
   endTurn();
   await delay(ms);
+  await awaitTurn();
+}
+
+const builds = new AsyncLocalStorage({ defaultValue: { cliPath: CLI_PATH, buildCount: 1 } });
+
+/** The build of meshwork that the calling part measures, and how many builds take turns. */
+export const measuredBuild = () => builds.getStore();
+
+/**
+ * Runs a part once for each build. The runs take turns wherever they call `handOver` or `pause`.
+ * @returns the result of each
+ */
+export async function withEachBuild(cliPaths, work) {
+  const runs = cliPaths.map((cliPath) =>
+    builds.run({ cliPath, buildCount: cliPaths.length }, () => takingTurns(work)),
+  );
+  // If one fails, the next part must still wait for the other.
+  await Promise.allSettled(runs);
+  return Promise.all(runs);
+}
+
+/** Called after a sample, it lets the other build take the same one. */
+export async function handOver() {
+  if (measuredBuild().buildCount === 1) return;
+  endTurn();
   await awaitTurn();
 }

@@ -6,7 +6,7 @@ import { byMeshwork } from './daily-work.mjs';
 import { LINKS } from './network.mjs';
 import { inTurns } from './programs.mjs';
 import { makeRepository, sourceFiles, sourceText, writeFiles } from './projects.mjs';
-import { comparison, median, scaled, verdict } from './report.mjs';
+import { comparison, mebibytes, median, scaled, verdict } from './report.mjs';
 import { withTestbed } from './testbed.mjs';
 
 const SOURCES = 6000;
@@ -21,7 +21,7 @@ const ROUNDS = 3;
 const ROUNDS_IN_A_LOOP = 5;
 const WARM_UPS = 2;
 /** The highest ratios to ssh and rsync. */
-const TARGETS = { loop: 0.26, otherBuild: 0.35, ownBuild: 1, first: 1.3 };
+const TARGETS = { loop: 0.26, otherBuild: 0.35, ownBuild: 1, first: 0.9 };
 const LOADED_MIB_MAX = 300;
 
 const BUILD_SCRIPT = `const { mkdirSync, rmSync, writeFileSync } = require('node:fs');
@@ -118,7 +118,7 @@ async function measure({ scale }) {
     rowOf(`the same, after this project has built its ${built} anew`, 'ownBuild'),
     rowOf('the first command', 'first'),
     ['an edit and a command on imitated Macs', ...comparison(...loopOnMacs)],
-    ['memory of a daemon and its runner (PSS)', `${linux.mib.toFixed(0)} MiB`, '', '', memory],
+    ['memory of a daemon and its runner (PSS)', mebibytes(linux.mib), '', '', memory],
   ];
 }
 

@@ -38,6 +38,11 @@ it.runIf(canRun).each([
     message: 'there is no part nothing: give agents, test-first',
   },
   {
+    words: '--beside nowhere/cli.js',
+    env: {},
+    message: 'there is no nowhere/cli.js: give --beside the dist/cli.js of another build',
+  },
+  {
     words: '--only builds',
     env: { PATH: '/nowhere' },
     message: /distcc, distccd.* not found\. On Debian: apt-get install .*ninja-build .*distcc\b/,
@@ -49,7 +54,9 @@ it.runIf(canRun).each([
 });
 
 const shortBench = sharedRun(async () => {
-  const { run, leftovers } = bench('--only small-project --link lan --scale 0.01');
+  const { run, leftovers } = bench(
+    '--only small-project --link lan --scale 0.01 --beside dist/cli.js',
+  );
   const { exitCode, stdout, stderr } = await run;
   return { exitCode, stdout, stderr, leftovers: await leftovers() };
 });
@@ -59,6 +66,12 @@ it.runIf(canRun)('the benchmark prints a row with its ratio', async () => {
 
   expect(exitCode, stderr).toBe(0);
   expect(stdout).toMatch(/^\| LAN .* \| [\d.]+ × \|/m);
+});
+
+it.runIf(canRun)("the benchmark shows another build's figure, and the change", async () => {
+  expect((await shortBench()).stdout).toMatch(
+    /\| a busy desktop \| MCP \| [\d.]+ m?s \([\d.]+ m?s; [+-]?[\d,]+%\) \|/,
+  );
 });
 
 it.runIf(canRun)('the benchmark leaves nothing after its end', async () => {
