@@ -9,7 +9,7 @@ import {
   renameSync,
   rmSync,
 } from 'node:fs';
-import { bytesOfText, MIB, systemCodeOf } from '../../util/index.ts';
+import { bytesOfText, MIB, sumOf, systemCodeOf } from '../../util/index.ts';
 import { ifThere, NO_ACCESS } from '../../platform/files/if-there.ts';
 import { system } from '../../platform/system/this-system.ts';
 import { childPath, folderOf } from '../../protocol/sync/tree-path.ts';
@@ -23,6 +23,9 @@ import type { TreeFolders } from '../files/tree-folders.ts';
  * appended to that.
  */
 const APPENDED_TO_BYTES_MAX = 64 * MIB;
+/** Up to this many kept files of this size in all may wait for a later clean-up. */
+export const WAITING_FILES_MAX = 16;
+const WAITING_BYTES_MAX = 16 * MIB;
 /** What link(2) and rename(2) answer if the two paths are on different file systems. */
 export const OTHER_DISK = 'EXDEV';
 /** What link(2) answers on a file system without hard links, or for a file of another account. */
@@ -69,6 +72,21 @@ export class ReplacedFiles {
 
   get isEmpty(): boolean {
     return this.#notes.all.size === 0;
+  }
+
+  /**
+   * Puts off the clean-up if it would only free a little room. It asks the system about all
+   * processes, and so is better done for the files of several rounds at once.
+   * @returns false if the clean-up is due
+   */
+  putOffCleanUp(): boolean {
+    const notes = [...this.#notes.all];
+    const mayWait =
+      notes.length <= WAITING_FILES_MAX &&
+      sumOf(notes, ([, { size }]) => size) <= WAITING_BYTES_MAX &&
+      notes.every(([aside, note]) => !this.#liesInProject(aside) && onlyTakesRoom(aside, note));
+    if (mayWait) this.#notes.flush();
+    return mayWait;
   }
 
   /**
@@ -207,6 +225,16 @@ export class ReplacedFiles {
     this.#count += 1;
     return temporaryName(String(Date.now()), String(this.#count));
   }
+}
+
+/**
+ * Whether nothing of a kept file is to be brought back, and nobody sees it as a further hard link.
+ * Without a hash, the new time that a restored backup gives it would count as a write.
+ */
+function onlyTakesRoom(aside: string, { size, mtimeMs, hash, isUnreplaced }: KeptFile): boolean {
+  if (isUnreplaced || hash === null) return false;
+  const stat = lstatOrNull(aside);
+  return stat?.nlink === 1 && stat.size === size && stat.mtimeMs === mtimeMs;
 }
 
 function wasWrittenSinceKept(aside: string, note: KeptFile, stat: Stats): boolean {
