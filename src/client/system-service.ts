@@ -13,7 +13,12 @@ import { fileFault } from '../platform/files/file-fault.ts';
 import { NO_ACCESS, textIn } from '../platform/files/if-there.ts';
 import { replaceFile, temporaryOf, writeTemporary } from '../platform/files/replace-file.ts';
 import { system } from '../platform/system/this-system.ts';
-import { daemonArguments, MALLOC_ARENAS, V8_FLAGS } from '../settings/daemon-flags.ts';
+import {
+  daemonArguments,
+  EARLIER_V8_FLAGS,
+  MALLOC_ARENAS,
+  V8_FLAGS,
+} from '../settings/daemon-flags.ts';
 import { type Home, isDefaultHome } from '../settings/home-paths.ts';
 import { missingFolders, noteMadeFolders, tidyMadeFolders } from '../settings/made-folders.ts';
 import { writeJsonFile } from '../platform/files/json-file.ts';
@@ -179,9 +184,10 @@ export class SystemService {
   /** Whether the file starts this program, whatever else it says. */
   async startsProgram(cliPath: string): Promise<boolean> {
     const node = this.#looksForNode ? lastingNode(stablePath(cliPath)) : sameNode();
-    const of170 = [...node, ...V8_FLAGS];
-    const of180 = sameNode(startWithAccepted(V8_FLAGS));
-    const known = [await this.#nodeWords(cliPath), of170, of180];
+    const of170 = [...node, ...EARLIER_V8_FLAGS];
+    const of180 = sameNode(startWithAccepted(EARLIER_V8_FLAGS));
+    const of200 = await this.#nodeWords(cliPath, EARLIER_V8_FLAGS);
+    const known = [await this.#nodeWords(cliPath), of170, of180, of200];
     return known.some((words) => this.#fileText() === this.#textOf({ cliPath }, words));
   }
 
@@ -246,10 +252,10 @@ export class SystemService {
   }
 
   /** Under launchd no shell may come first, since macOS would take `sh` for the service. */
-  async #nodeWords(cliPath: string): Promise<string[]> {
-    if (this.#looksForNode) return lastingNode(stablePath(cliPath), startWithAccepted(V8_FLAGS));
+  async #nodeWords(cliPath: string, v8Flags = V8_FLAGS): Promise<string[]> {
+    if (this.#looksForNode) return lastingNode(stablePath(cliPath), startWithAccepted(v8Flags));
     const [node] = sameNode();
-    return [node, ...(await acceptedFlags(node, V8_FLAGS))];
+    return [node, ...(await acceptedFlags(node, v8Flags))];
   }
 
   async #writeAndLoad(text: string, record: ServiceRecord): Promise<void> {

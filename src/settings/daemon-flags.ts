@@ -8,10 +8,10 @@ import type { Home } from './home-paths.ts';
  */
 const YOUNG_SPACE = '--max-semi-space-size=1';
 /**
- * First limit of the heap, in MB. About 25 MB of it are live. With a limit near that, the collector
- * took a fifth of the processor time of a first sync (measured).
+ * First limit of the heap, in MB. About 25 MB of it are live. With 48, a first copy takes 7 % more
+ * processor time and 20 MB less memory, and 128 gains nothing further (measured).
  */
-const OLD_SPACE = '--initial-old-space-size=48';
+const OLD_SPACE = '--initial-old-space-size=80';
 /**
  * Without this, V8 lets the heap grow to four times its live size: 60 MB after 2,000 jobs
  * (measured).
@@ -24,6 +24,13 @@ const GROWTH = '--heap-growing-percent=60';
  */
 const SWEEPING = '--no-concurrent-array-buffer-sweeping';
 export const V8_FLAGS: readonly string[] = [YOUNG_SPACE, OLD_SPACE, GROWTH, SWEEPING];
+/** The service files of all releases up to 2.0.0 have these, and are recognised by them. */
+export const EARLIER_V8_FLAGS: readonly string[] = [
+  '--max-semi-space-size=1',
+  '--initial-old-space-size=48',
+  '--heap-growing-percent=60',
+  '--no-concurrent-array-buffer-sweeping',
+];
 /**
  * Without this, glibc keeps freed memory for each of a dozen threads: 10 to 20 MB after a large
  * project (measured).

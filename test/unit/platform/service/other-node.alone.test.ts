@@ -9,9 +9,10 @@ import { CallDispatcher, type Operation } from '../../../../src/platform/files/f
 import { currentUser } from '../../../../src/platform/machine/exec-user.ts';
 import { captureLoginEnvironment } from '../../../../src/platform/machine/login-environment.ts';
 import { ToolVersions } from '../../../../src/platform/machine/tool-versions.ts';
-import { finderOf } from '../../../../src/platform/service/lasting-node.ts';
+import { finderOf, nodeSearch } from '../../../../src/platform/service/lasting-node.ts';
 import type { ServiceCommand } from '../../../../src/platform/service/service-host.ts';
 import { system } from '../../../../src/platform/system/this-system.ts';
+import { V8_FLAGS } from '../../../../src/settings/daemon-flags.ts';
 import { silentLogger } from '../../../../src/util/log.ts';
 import { temporaryFolders, writeScript, writeTree } from '../../../fixtures/temporary-folder.ts';
 import { makeRig, run } from '../../processes/runner/rig.ts';
@@ -106,7 +107,8 @@ describe('after the running Node.js was removed', () => {
   });
 });
 
-const FLAGS = [
+/** All releases up to 2.0.0 have written these. */
+const EARLIER_FLAGS = [
   '--max-semi-space-size=1',
   '--initial-old-space-size=48',
   '--heap-growing-percent=60',
@@ -157,7 +159,7 @@ describe.each([
   { refused: '--heap-growing-percent=60', which: 'the flags that Node.js accepts' },
   { refused: '--none', which: 'all flags, if Node.js accepts them' },
 ])('with $refused refused', ({ refused, which }) => {
-  const message = FLAGS.filter((flag) => flag !== refused).join(' ');
+  const message = V8_FLAGS.filter((flag) => flag !== refused).join(' ');
 
   it(`\`up\` starts the daemon with ${which}`, async () => {
     refuse(refused);
@@ -186,16 +188,16 @@ it('launchd starts Node.js itself, which macOS then takes for the service', asyn
   expect((await serviceOf('launchd')).command.words[0]).toBe(process.execPath);
 });
 
-const SCRIPT_OF_180 = `node=$0; flags='${FLAGS.join(' ')}'; "$node" $flags --version >/dev/null || flags=$(for flag in $flags; do "$node" $flag --version >/dev/null && echo $flag; done); exec "$node" $flags "$@"`;
-const wordsOf170 = (): string[] => [process.execPath, ...FLAGS];
+const SCRIPT_OF_180 = `node=$0; flags='${EARLIER_FLAGS.join(' ')}'; "$node" $flags --version >/dev/null || flags=$(for flag in $flags; do "$node" $flag --version >/dev/null && echo $flag; done); exec "$node" $flags "$@"`;
+const wordsOf170 = (): string[] => [process.execPath, ...EARLIER_FLAGS];
 const wordsOf180 = (): string[] => ['/bin/sh', '-c', SCRIPT_OF_180, process.execPath];
 
 describe.each([
-  { release: '1.7.0', manager: 'launchd', words: wordsOf170, isDue: false },
-  { release: '1.7.0', manager: 'systemd', words: wordsOf170, isDue: true },
-  { release: '1.8.0', manager: 'launchd', words: wordsOf180, isDue: true },
-  { release: '1.8.0', manager: 'systemd', words: wordsOf180, isDue: false },
-] as const)('a file that $release wrote for $manager', ({ release, manager, words, isDue }) => {
+  { release: '1.7.0', manager: 'launchd', words: wordsOf170 },
+  { release: '1.7.0', manager: 'systemd', words: wordsOf170 },
+  { release: '1.8.0', manager: 'launchd', words: wordsOf180 },
+  { release: '1.8.0', manager: 'systemd', words: wordsOf180 },
+] as const)('a file that $release wrote for $manager', ({ release, manager, words }) => {
   it(`a file of ${release} for ${manager} is unedited, and starts this program but no other`, async () => {
     refuse('--none');
     const { cliPath, writtenWith } = await serviceOf(manager);
@@ -207,13 +209,37 @@ describe.each([
     }).toEqual({ isEdited: false, startsThis: true, startsOther: false });
   });
 
-  it(`a file of ${release} for ${manager} ${isDue ? 'is written anew' : 'stays'} at the next start`, async () => {
+  it(`a file of ${release} for ${manager} is written anew at the next start`, async () => {
     refuse('--none');
     const { cliPath, command, writtenWith } = await serviceOf(manager);
     const service = writtenWith(words());
     const enable = vi.spyOn(service.host, 'enable').mockResolvedValue();
     await service.renew({ cliPath });
     expect(readFileSync(service.file, 'utf8')).toBe(service.host.textOf(command));
-    expect(enable).toHaveBeenCalledTimes(isDue ? 1 : 0);
+    expect(enable).toHaveBeenCalledTimes(1);
   });
 });
+
+it.each(['launchd', 'systemd'] as const)(
+  'a file that 2.0.0 wrote for %s, with a Node.js of nvm, starts this program',
+  async (manager) => {
+    const node = writeScript(join(folder(), 'v26.0.0/bin/node'), `exec '${REAL_NODE}' "$@"`);
+    process.execPath = node;
+    const { cliPath, writtenWith } = await serviceOf(manager);
+    const search = `[ -x "$node" ] || ${nodeSearch(cliPath)}; `;
+    const script = SCRIPT_OF_180.replace('flags=', () => `${search}flags=`);
+    const words = manager === 'launchd' ? wordsOf170() : ['/bin/sh', '-c', script, node];
+    expect(await writtenWith(words).startsProgram(cliPath)).toBe(true);
+  },
+);
+
+it.each(['launchd', 'systemd'] as const)(
+  'a current file for %s stays at the next start',
+  async (manager) => {
+    const { cliPath, command, writtenWith } = await serviceOf(manager);
+    const service = writtenWith(command.words.slice(0, command.words.indexOf(cliPath)));
+    const enable = vi.spyOn(service.host, 'enable').mockResolvedValue();
+    await service.renew({ cliPath });
+    expect(enable).not.toHaveBeenCalled();
+  },
+);
