@@ -226,7 +226,11 @@ export class Placer {
     const noteDone = this.#removeOld(dest, 'replaced');
     this.#options.folders.makeInside(nameOf(dest.path));
     noteDone();
-    return this.#setFolderMode(dest, entry);
+
+    // Most new folders have their mode already, and asking is cheaper than opening each to set it.
+    const hasMode = (): boolean =>
+      (lstatSync(dest.diskPath).mode & FOLDER_MODE_BITS) === entry.mode;
+    return (this.#options.side === 'there' && hasMode()) || this.#setFolderMode(dest, entry);
   }
 
   #setFolderMode({ path, stat, seen }: Destination, { mode }: FolderEntry): PlacingResult {

@@ -58,7 +58,9 @@ function beginReceipt(fd: number, count: number): boolean {
 
 export class Receipts {
   /** Which placing of the call is being made. */
-  index = 0;
+  #index = 0;
+  /** The results of the placings just before that one, which the file does not have yet. */
+  #unwritten = '';
   readonly #folder: string;
   /** A call may have been interrupted while it had a witness. */
   #mayBeIncomplete = true;
@@ -77,7 +79,9 @@ export class Receipts {
     try {
       const canBeMarked = beginReceipt(fd, count);
       if (canBeMarked) this.#open = { fd, count };
-      return await call();
+      this.#index = 0;
+      this.#unwritten = '';
+      return await call().finally(() => this.flush());
     } catch (error) {
       this.#mayBeIncomplete = true;
       throw error;
@@ -87,19 +91,41 @@ export class Receipts {
     }
   }
 
+  /** Marks the placing that is being made. */
   mark(state: keyof typeof RECEIPT): void {
-    if (this.#open !== null) writeSync(this.#open.fd, RECEIPT[state], this.index);
+    this.#write(RECEIPT[state]);
+  }
+
+  /**
+   * Goes on to the next placing. The result is written with the next mark or by `flush`, so a row
+   * of new files takes one write for each. Until then the earlier mark or the witness holds.
+   */
+  noteResult(state: 'placed' | 'unplaced'): void {
+    this.#unwritten += RECEIPT[state];
+    this.#index += 1;
+  }
+
+  flush(): void {
+    if (this.#unwritten !== '') this.#write('');
+  }
+
+  #write(mark: string): void {
+    const position = this.#index - this.#unwritten.length;
+    if (this.#open !== null) writeSync(this.#open.fd, this.#unwritten + mark, position);
+    this.#unwritten = '';
   }
 
   /** Runs the step that links or renames this staged file into the project. */
   witnessed(stagedFile: string, step: () => void): void {
     if (this.#open === null) return step();
 
+    // The new witness replaces the last one, whose result must therefore be written first.
+    this.flush();
     const { fd, count } = this.#open;
     const secondLineAt = count + 1;
     const before = stateOf(stagedFile);
     try {
-      const witness = `${this.index} ${before} ${JSON.stringify(stagedFile)}\n`;
+      const witness = `${this.#index} ${before} ${JSON.stringify(stagedFile)}\n`;
       writeWhole(fd, Buffer.from(witness), secondLineAt);
       step();
     } catch (error) {

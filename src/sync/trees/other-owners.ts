@@ -137,11 +137,13 @@ export class OtherOwners implements Lender {
   #inTheWayOf(changes: readonly WantedChange[]): string[] {
     const isOpenToAll = (folder: string): boolean =>
       ((this.#statOf(folder)?.mode ?? 0) & STICKY_AND_OTHERS_WRITE) === OTHERS_WRITE;
+    const isOfOther = (path: string): boolean => this.#otherOwnerOf(path) !== null;
     const folders = new Set(changes.map(({ path }) => folderOf(path)));
+    const toOwn = changes.filter(({ needsOwning }) => needsOwning).map(({ path }) => path);
     return [
-      ...[...folders].filter((folder) => !isOpenToAll(folder)),
-      ...changes.filter(({ needsOwning }) => needsOwning).map(({ path }) => path),
-    ].filter((path) => this.#otherOwnerOf(path) !== null);
+      ...[...folders].filter((folder) => isOfOther(folder) && !isOpenToAll(folder)),
+      ...toOwn.filter(isOfOther),
+    ];
   }
 
   async emptyTrash(trash: string): Promise<void> {
