@@ -111,14 +111,17 @@ export class InPlaceWriter {
     for (const [path, entry] of this.#journal.all) {
       const diskPath = ifThere(() => folders.find(path), NO_ACCESS);
       if (diskPath !== null) ifThere(() => rollBack(diskPath, entry), [...NO_ACCESS, 'EISDIR']);
-      this.#forget(path, entry);
     }
+  }
+
+  /** Follows a round's rollbacks. To make the file anew for each write would slow large rounds. */
+  clearJournal(): void {
+    this.#journal.clear();
   }
 
   #forget(path: string, { kept }: JournalEntry): void {
     this.#journal.delete(path);
-    if (this.isSettled) this.#journal.clear();
-    else this.#journal.flush();
+    this.#journal.flush();
     rmSync(kept, { force: true });
   }
 }
