@@ -9,10 +9,7 @@ import { mean, scaled } from './report.mjs';
 import { withMesh } from './testbed.mjs';
 
 const SIZES = [5, 25];
-/**
- * A minute after its start, and then only once an hour, a daemon tidies up. The thread for that
- * ends a minute later, and so before the memory is read.
- */
+/** A daemon tidies up a minute after its start, and then only once an hour. */
 const SETTLING_MS = 70_000;
 /** A daemon looks at its machine once in this time. */
 const MEASURED_MS = 60_000;
