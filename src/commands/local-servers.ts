@@ -86,7 +86,6 @@ interface OutgoingJob {
   readonly job: JobId;
   readonly spec: JobSpec;
   readonly environment: ClientEnvironment | null;
-  /** The submitter's environment with the variables of `--env`. */
   readonly variables: ClientEnvironment;
   readonly calls: readonly ToolCall[];
   readonly cannotRunHere?: boolean;

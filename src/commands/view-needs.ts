@@ -1,4 +1,3 @@
-// Finds the programs of a command that don't work in a view.
 import type { ViewNeeds } from '../protocol/sync/tree-session.ts';
 import type { Containers } from './rules/classes/containers.ts';
 import { CONTAINER_CLIENTS, USER_SWITCHERS } from './rules/environment/server-tools.ts';

@@ -39,7 +39,6 @@ import {
   unwrittenJunitNotice,
 } from './suites/uncaught-notices.ts';
 
-/** The command as the user asked for it. */
 interface HostedCommand extends OwnProgram {
   readonly spec: SplitJob;
   /** The file of `--junit`. */

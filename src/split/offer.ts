@@ -18,7 +18,6 @@ interface KnownNode {
   readonly facts: Facts | null;
 }
 
-/** What the daemon knows of a command. */
 interface OfferContext {
   readonly home: Home;
   /** How long the command took when it last ran unsplit; 0 if that is not known. */

@@ -1,4 +1,3 @@
-// Lists the folders of a project in which its CMake files or its build trees may lie.
 import { type Dirent, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { ifThere, UNREADABLE } from '../platform/files/if-there.ts';

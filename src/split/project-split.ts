@@ -1,4 +1,3 @@
-// Finds the section `[split]` of the project in which a command runs.
 import { join } from 'node:path';
 import type { JobSpec } from '../client/types.ts';
 import { userFiles } from '../platform/files/user-files.ts';

@@ -1,4 +1,3 @@
-// The variables of a command, and the search for programs in its PATH.
 import { realpathSync } from 'node:fs';
 import { basename, delimiter, dirname, isAbsolute, join } from 'node:path';
 import { isProgram } from '../platform/pass-through.ts';

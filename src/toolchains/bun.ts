@@ -1,4 +1,3 @@
-// Bun.
 import { of } from './forms/commands.ts';
 import type { Toolchain } from './forms/toolchain.ts';
 import { DASHED } from './forms/version-probe.ts';

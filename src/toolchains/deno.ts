@@ -1,4 +1,3 @@
-// Deno.
 import { of } from './forms/commands.ts';
 import type { Toolchain } from './forms/toolchain.ts';
 import { JAVASCRIPT } from './node.ts';

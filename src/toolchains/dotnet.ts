@@ -1,4 +1,3 @@
-// .NET.
 import { wordsIn } from '../util/index.ts';
 import { of } from './forms/commands.ts';
 import { valuesIn } from './forms/setting-values.ts';

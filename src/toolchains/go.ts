@@ -1,4 +1,3 @@
-// Go.
 import { wordsIn } from '../util/index.ts';
 import { INSTALL, of } from './forms/commands.ts';
 import { LIKE_GO } from './forms/path-roles.ts';

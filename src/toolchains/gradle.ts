@@ -1,4 +1,3 @@
-// Gradle.
 import { wordsIn } from '../util/index.ts';
 import { of } from './forms/commands.ts';
 import { plainValueOf, valuesIn } from './forms/setting-values.ts';

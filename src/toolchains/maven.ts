@@ -1,4 +1,3 @@
-// Maven.
 import { of } from './forms/commands.ts';
 import { valuesIn } from './forms/setting-values.ts';
 import { nearest } from './forms/tool-reads.ts';

@@ -1,4 +1,3 @@
-// Poetry.
 import { of } from './forms/commands.ts';
 import type { Toolchain } from './forms/toolchain.ts';
 import { TASKS } from './forms/wrapper.ts';

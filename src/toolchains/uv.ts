@@ -1,4 +1,3 @@
-// uv.
 import { wordsIn } from '../util/index.ts';
 import { of } from './forms/commands.ts';
 import type { Toolchain } from './forms/toolchain.ts';

@@ -1,4 +1,3 @@
-// Zig.
 import { of } from './forms/commands.ts';
 import { type Toolchain, USUAL_SUBCOMMANDS } from './forms/toolchain.ts';
 import { ANY_VERSION } from './forms/version-probe.ts';

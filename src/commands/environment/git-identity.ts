@@ -1,5 +1,3 @@
-// Carries the submitter's git identity (`user.name` and `user.email`) to commands that run on
-// another node.
 import { hash } from 'node:crypto';
 import {
   chmodSync,

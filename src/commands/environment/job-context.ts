@@ -37,7 +37,6 @@ export type UnopenedPort =
   | number
   | { readonly port: number; readonly takenBy: 'own server' | 'other origin' };
 
-/** The node that is asked to run a command. */
 export interface ContextTarget {
   readonly command: Command;
   /** What the command gets there so far. */

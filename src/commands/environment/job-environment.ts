@@ -1,4 +1,3 @@
-// Builds the environment variables of a command, for jobs of other nodes and for jobs of this node.
 import { withSession } from '../../platform/machine/login-variables.ts';
 import type { LoginEnvironment } from '../../platform/machine/machine-interface.ts';
 import type { SmallFileReader } from '../../platform/files/small-file-reader.ts';
@@ -112,7 +111,6 @@ export async function variablesWithPlaces(
   return found;
 }
 
-/** The account under which a node runs a command. */
 export interface Account {
   /** What the command gets here so far. */
   readonly env: Variables;

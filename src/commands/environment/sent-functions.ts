@@ -1,4 +1,3 @@
-// Chooses the exported shell functions that go with a command, and those that a node accepts.
 import { type Functions, variableOfFunction } from '../../protocol/jobs/inherited-variables.ts';
 import { type Command, FUNCTIONS_CHARS_MAX } from '../../protocol/jobs/job-spec.ts';
 import type { Config } from '../../settings/config-schema.ts';

@@ -1,4 +1,3 @@
-// Carries the submitter's TERM to another node, which may have no description of that terminal.
 import type { SmallFileReader } from '../../platform/files/small-file-reader.ts';
 import { type JobSpec, TERMINAL_TYPE } from '../../protocol/jobs/job-spec.ts';
 import type { Variables } from '../../util/index.ts';

@@ -1,4 +1,3 @@
-// Finds the locks that a command needs by the `[locks]` of its project.
 import { baseName } from '../../settings/rules/command-pattern.ts';
 import { classListsWith, matchClass } from './classes/class-lists.ts';
 import type { Invocation } from './shell/command-walk.ts';

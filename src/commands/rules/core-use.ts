@@ -16,7 +16,6 @@ export interface CoreUse {
 
 export const ONE_CORE: CoreUse = { parallelShare: 0, threadsMax: 1 };
 const OF_HEAVY_COMMAND: CoreUse = { parallelShare: 0.8, threadsMax: CORES_MAX };
-/** The parallel share of a command that asks for several workers. */
 const SHARE_WITH_WORKERS = 0.95;
 
 export const coreUseOfClass = (commandClass: CommandClass): CoreUse =>

@@ -150,7 +150,6 @@ export const amongOtherJobs = (doubts: readonly Doubt[], isBuild: boolean): Doub
     isBuild && effectsOfDoubt(doubt.kind).isOfProducts ? doubt : { ...doubt, mayBeOthers: true },
   );
 
-/** What decides which doubts bind a job. */
 export interface DoubtedJob {
   readonly isCheck: boolean;
   /** It is a shell or a server, whose exit code promises nothing. */

@@ -1,4 +1,3 @@
-// Decides whether an executor allows a command of another node.
 import type { Command } from '../../protocol/jobs/job-spec.ts';
 import type { Reason } from '../../protocol/jobs/jobs.ts';
 import {

@@ -29,7 +29,6 @@ export const choiceOf = (parts: readonly Flow[]): Flow => ({ kind: 'choice', par
 export const inOwnShell = (flow: Flow): Flow => ({ kind: 'shell', parts: [flow] });
 export const perhaps = (flow: Flow): Flow => choiceOf([flow, UNKNOWN_FLOW]);
 
-/** The calls that some way reaches. */
 export function mayReach(flow: Flow, seen = new Set<Flow>()): CallInFlow[] {
   if (seen.has(flow)) return [];
   seen.add(flow);
@@ -40,7 +39,6 @@ export function mayReach(flow: Flow, seen = new Set<Flow>()): CallInFlow[] {
 const WORST_FIRST = ['exits', 'returns', 'goes on', 'reaches', 'fails'] as const;
 type Outcome = (typeof WORST_FIRST)[number];
 
-/** Whether every way reaches a wanted action. */
 export function mustReach(whole: Flow, isWanted: (action: Action) => boolean): boolean {
   const known = new Map<Flow, Outcome>();
 

@@ -1,5 +1,3 @@
-// Works out from a command's arguments which files it reads, writes or removes, and which tools it
-// needs.
 import type { Access } from '../../toolchains/forms/path-roles.ts';
 import { INSTALLS, OUTPUT_IN_VALUE } from './files/program-files.ts';
 import { type Use, usesIn } from './files/word-uses.ts';

@@ -1,5 +1,3 @@
-// `PlacementRequest`: everything that placement needs to know about a command in order to choose
-// its node.
 import { type Facts, sharePlatform } from '../../protocol/mesh/facts.ts';
 import {
   leavesOnlyIfWorthIt,
@@ -26,7 +24,6 @@ export const SHORT_COMMAND_S = 1;
 
 export interface PlacementRequest {
   readonly jobClass: CommandClass;
-  /** One line for people that says why it has that class. */
   readonly classReason: string;
   readonly target: Target;
   readonly requires: Requirements;
@@ -179,10 +176,6 @@ export interface WorkspaceTerms {
   readonly whyBuildsInVain: (node: NodeId) => string | null;
 }
 
-/**
- * The terms of a project that may go to any node, and that has no products or large missing files
- * anywhere.
- */
 export const NEUTRAL_TERMS: WorkspaceTerms = {
   needsOwnPath: null,
   bytesTo: () => 0,

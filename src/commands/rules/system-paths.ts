@@ -1,4 +1,3 @@
-// Tells the paths of the operating system from those of a user.
 import { holdsPath, wordsIn } from '../../util/index.ts';
 
 /**

@@ -35,7 +35,6 @@ export interface TaskCall {
   readonly env: Variables;
 }
 
-/** One task in one folder. */
 export interface TaskStep {
   readonly name: string;
   readonly folder: string;

@@ -1,4 +1,3 @@
-// Follows the tasks of turbo and nx to those that they depend on.
 import { type TaskStep, UNREAD } from './task-call.ts';
 import { asGuesses, type Package } from './workspace.ts';
 

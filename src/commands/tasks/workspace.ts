@@ -1,4 +1,3 @@
-// Lists the packages of a JavaScript workspace.
 import { dirname, join, relative } from 'node:path';
 import { isSettled } from '../../platform/files/disk-clock.ts';
 import { UNREADABLE, whenThere } from '../../platform/files/if-there.ts';
@@ -34,7 +33,6 @@ const DEPENDENCY_KEYS = wordsIn(
 
 export interface Package extends Listed {
   readonly name: string;
-  /** Its package.json. */
   readonly manifest: Table;
   /** The names of the packages that it depends on. */
   readonly needs: readonly string[];

@@ -1,5 +1,3 @@
-// Lists the programs that a command runs, by also reading the makefiles, justfiles and shell scripts
-// that it calls.
 import { homedir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import type { SmallFileReader } from '../../platform/files/small-file-reader.ts';
@@ -42,7 +40,6 @@ const LINES_MAX = 768;
 const WALKS_KEPT_MAX = 64;
 const NAMES_MANAGER = new RegExp(String.raw`\b(?:${ANY_MANAGER})\b`);
 
-/** A makefile or a shell script that a call runs. */
 interface Source {
   /** Tells this use of the file from all others. */
   readonly key: string;
@@ -58,7 +55,6 @@ interface Source {
 
 type FoundCall = Pick<ToolCall, 'invocation' | 'isGuess' | 'isOfTask' | 'caller' | 'directories'>;
 
-/** What a makefile or a shell script runs. */
 interface Followed extends Omit<Recipes, 'lines' | 'guessed' | 'ofTasks'> {
   readonly calls: readonly FoundCall[];
   readonly changes: readonly NamedFile[];

@@ -1,4 +1,3 @@
-// Reads a makefile or a justfile together with the files that it includes.
 import { homedir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { matchesPath, pathPattern } from '../../util/index.ts';

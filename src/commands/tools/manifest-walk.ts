@@ -1,4 +1,3 @@
-// Searches the manifests of a project, such as Cargo.toml, for dependencies that are not synced.
 import { basename, dirname, join, relative, resolve } from 'node:path';
 import { namesOf } from '../../util/index.ts';
 import { pathsIn } from '../../toolchains/forms/setting-values.ts';

@@ -1,4 +1,3 @@
-// What a tool may need from outside the project without a word of the command naming it.
 import { relative } from 'node:path';
 import { withParents } from '../../platform/files/with-parents.ts';
 import { isInProject, type JobFolders } from '../outside-files.ts';

@@ -1,5 +1,3 @@
-// Reads the files at and above a command's folder that say which scripts it has, and which versions
-// of tools it wants.
 import { join } from 'node:path';
 import { SmallFileReader } from '../../platform/files/small-file-reader.ts';
 import { withParents } from '../../platform/files/with-parents.ts';

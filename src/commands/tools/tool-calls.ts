@@ -1,5 +1,3 @@
-// Describes one call of a program as it would run on this machine: in which folder, and with which
-// variables.
 import { homedir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { programsThat, programsWith } from '../../toolchains/tables/collect.ts';

@@ -1,5 +1,3 @@
-// Checks whether a command depends on what tools have stored on this machine, such as Maven's local
-// repository.
 import { dirname, join, relative } from 'node:path';
 import type { ToolReads } from '../../toolchains/forms/tool-reads.ts';
 import { GO_SETTINGS } from '../../toolchains/go.ts';

@@ -1,5 +1,3 @@
-// Finds what a command changes outside the project through its tools' settings, its makefiles and its
-// scripts.
 import { homedir } from 'node:os';
 import { isAbsolute, join, relative, resolve } from 'node:path';
 import { OWN_FOLDER } from '../../toolchains/forms/setting-values.ts';

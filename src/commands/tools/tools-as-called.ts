@@ -1,5 +1,3 @@
-// Finds a command's tools and their versions as its caller would, and says which of them another node
-// must have.
 import { dirname, join, resolve } from 'node:path';
 import { familyOf } from '../../toolchains/tables/managed-tools.ts';
 import { SOURCE_TOOLS } from '../../toolchains/tables/source-tools.ts';

@@ -1,4 +1,3 @@
-// What the machines of a cluster add up to as one node, and whether one of them fits a job.
 import type { DetectedFacts } from '../../platform/machine/machine-interface.ts';
 import { CORES_MAX, GPUS_MAX, LABEL_KEY, LABELS_MAX } from '../../protocol/mesh/facts.ts';
 import type { Requirements } from '../../protocol/jobs/job-spec.ts';

@@ -9,7 +9,6 @@ import { withoutOwnLoad } from './idle-probe.ts';
 import { genericLauncher, removeOldLaunches } from './launcher.ts';
 import { Slurm } from './slurm.ts';
 
-/** Opens the configured launcher, with a probe that reports on the cluster's machines. */
 export function openLauncher(
   { launcher: configured, launcher_options: options }: Config['exec'],
   probe: NodeProbe,

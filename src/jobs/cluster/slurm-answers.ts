@@ -1,4 +1,3 @@
-// Parses the output of Slurm's `sinfo` and `squeue`.
 import { MIB } from '../../util/index.ts';
 
 /**

@@ -23,7 +23,6 @@ export interface ClusterAccess {
 }
 
 export class SlurmTrial {
-  /** Called when views have become possible, or impossible. */
   onViewsChanged: () => void = () => undefined;
   readonly #access: ClusterAccess;
   /** What the last job that ran has found; null before the first. */

@@ -28,7 +28,6 @@ import { SlurmWatch } from './slurm-watch.ts';
 import { type JobNeeds, type Site, srunWords } from './srun-words.ts';
 
 const TICK_MS = 500;
-/** How long the daemon's start waits for Slurm's first answers. */
 const START_WAIT_MS = 3000;
 const NEEDS_KEPT_MAX = 4 * SLOTS_MAX;
 const WAIT_CHARS_MAX = 128;
@@ -50,7 +49,6 @@ export class Slurm implements Launcher {
   readonly #client: SlurmClient;
   readonly #trial: SlurmTrial;
   readonly #watch: SlurmWatch;
-  /** Does what is the same for every launcher. */
   readonly #generic: Launcher;
   /** What each attempt has asked for in `job.reserve`, since `job.start` does not repeat it. */
   readonly #needs = new RecentMap<string, JobNeeds>(NEEDS_KEPT_MAX);

@@ -1,4 +1,3 @@
-// Turns the variables of a login that Slurm's `srun` reads into options.
 /**
  * Login variables that srun reads as options. They become real options, so one list has all that a
  * job asks for.

@@ -1,4 +1,3 @@
-// Builds the `srun` command line for a job from the job's requirements and the cluster's settings.
 import { join } from 'node:path';
 import { LAUNCH_FILES } from '../../protocol/jobs/launch-files.ts';
 import { MIB, MINUTE_MS, optionIn, withoutOptions } from '../../util/index.ts';

@@ -26,7 +26,6 @@ export interface FindingNode extends Pick<ThisNode, 'home' | 'login' | 'user' | 
   readonly files: Pick<ExecutorFiles, 'sharedRoot'>;
 }
 
-/** @returns the running containers of an origin's attempt, or why they are unknown */
 export async function findContainers(
   node: FindingNode,
   origin: NodeId,

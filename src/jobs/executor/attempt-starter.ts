@@ -44,7 +44,6 @@ interface Collaborators {
   readonly running: RunningAttempts;
 }
 
-/** What the command gets of its caller's context, or why it may not start. */
 type AppliedContext = Result<Required<Applied>, Reason>;
 
 /** An attempt that the state machine counts as running, but that the runner does not have yet. */

@@ -20,7 +20,6 @@ const ASKED_CHARS_MAX = 10_000;
 /** copy.sh runs whatever its arguments name. Only these functions of it are an end of `cp`. */
 const COPY_ENDS: readonly string[] = ['send', 'receive'];
 
-/** The fields by which each entry names an attempt. */
 export interface AuditedAttempt extends AttemptKey {
   /** The attempt's origin. */
   readonly by: NodeId;
@@ -70,7 +69,6 @@ export function refusalEntry(
   };
 }
 
-/** By which way the submitter can give the command input; null if there is none. */
 export function inputOf({ terminal, stdin }: AttemptSpec): 'terminal' | 'stdin' | null {
   if (terminal !== null) return 'terminal';
   return stdin ? 'stdin' : null;

@@ -87,7 +87,6 @@ export class CallerContexts {
     }
   }
 
-  /** Removes what `apply` has made for the job. */
   ended(job: JobId): void {
     this.#identities.ended(job);
     this.#options.ports.executor.ended(job);

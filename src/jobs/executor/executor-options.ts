@@ -1,4 +1,3 @@
-// What `ExecutorService` needs from the rest of the daemon.
 import type { JobId, NodeId } from '../../util/index.ts';
 import type { CheckResult } from '../rules/executor/executor-state.ts';
 import type { Executor } from '../rules/executor/executor.ts';

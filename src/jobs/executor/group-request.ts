@@ -1,5 +1,3 @@
-// Whether this node takes groups (items of a batch that travel as one job), and how the runner is
-// told to run one.
 import type { Launcher } from '../../processes/index.ts';
 import type { Command, Group } from '../../protocol/jobs/job-spec.ts';
 import type { Reason } from '../../protocol/jobs/jobs.ts';

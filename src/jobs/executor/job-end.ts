@@ -1,4 +1,3 @@
-// Turns the outcome of an attempt into the reason, exit code and error that a job's record shows.
 import { constants } from 'node:os';
 import { type ErrorCode, quoteWord } from '../../util/index.ts';
 import type { AttemptPlace } from '../rules/scheduling/origin-job.ts';
@@ -47,7 +46,6 @@ export function endOfOutcome(outcome: Outcome, place: Pick<AttemptPlace, 'name'>
   }
 }
 
-/** The end of a job that has an error of meshwork in place of an exit code. */
 export function failedEnd(reason: JobReason, code: ErrorCode, message: string): JobEnd {
   return { reason, returnCode: null, signal: null, error: { code, message } };
 }

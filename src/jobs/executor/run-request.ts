@@ -1,4 +1,3 @@
-// Builds the request by which the runner starts an attempt.
 import { type Applied, environmentHere, jobEnvironment } from '../../commands/index.ts';
 import { WITHOUT_NX_DAEMON } from '../../commands/rules/environment/server-tools.ts';
 import { type AttemptSpec, type Command, executionOf } from '../../protocol/jobs/job-spec.ts';

@@ -1,10 +1,8 @@
-// Which of the programs that a job needs this node has.
 import type { NodeProbe } from '../../platform/machine/system-probe.ts';
 import type { Requirements } from '../../protocol/jobs/job-spec.ts';
 
 const TOOL_PREFIX = 'tool:';
 
-/** The programs that the submitter has asked for by `--need tool:NAME`. */
 export function requiredTools(requires: Requirements): string[] {
   return requires.capabilities
     .filter((capability) => capability.startsWith(TOOL_PREFIX))

@@ -1,4 +1,3 @@
-// The origin's in-memory state of an unfinished job.
 import type { GroupEvent, JobEvent, RunObject } from '../../protocol/control-reports.ts';
 import type { JobRecord } from '../../protocol/jobs/job-record.ts';
 import type { ClientEnvironment, JobContext, JobSpec } from '../../protocol/jobs/job-spec.ts';
@@ -45,7 +44,6 @@ interface ReturningStage {
   readonly isGivenUp?: boolean;
 }
 
-/** How far an unfinished job has come, with the facts that exist only in that stage. */
 export type JobStage =
   /**
    * The job is in the journal. If it is cancelled now, it ends just before it would be examined.

@@ -30,14 +30,12 @@ interface PlacedAttempt extends AttemptKey {
   readonly place: AttemptPlace;
 }
 
-/** An attempt whose job is with the scheduler, and whose node has a link. */
 interface LinkedAttempt extends PlacedAttempt {
   readonly active: ActiveJob;
   readonly stage: ScheduledStage;
   readonly link: JobLink;
 }
 
-/** What the command gets from its submitter on the chosen node. */
 interface Inheritance {
   /** Undefined if the submitter's variables need no filtering. */
   readonly variables: SentVariables | undefined;
@@ -112,7 +110,6 @@ function journalStart(
   store.note({ e: 'started', job, attempt, place: placeEntryOf(place), queue_ms: queueMs });
 }
 
-/** Makes this attempt the one that the job's streams and messages belong to. */
 function connectAttempt(
   shared: SharedState,
   linked: LinkedAttempt,
@@ -136,7 +133,6 @@ function connectAttempt(
   return attempt.connection;
 }
 
-/** Sends the client the notices that must come before the command starts. */
 function announceStart(shared: SharedState, { active, place }: LinkedAttempt): void {
   for (const notice of noticesForNewShell(shared, active))
     notifyClient(active, 'syncing', place.name, notice);
@@ -145,7 +141,6 @@ function announceStart(shared: SharedState, { active, place }: LinkedAttempt): v
   if (tunnelNotice !== null) notifyClient(active, 'syncing', place.name, tunnelNotice);
 }
 
-/** The notice that the command reaches servers on this machine; null if it reaches none. */
 function tunnelNoticeOf({ name, tunnelPhrase }: AttemptPlace): string | null {
   return tunnelPhrase === undefined ? null : `${name} ${tunnelPhrase}`;
 }

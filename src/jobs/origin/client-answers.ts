@@ -1,5 +1,3 @@
-// Builds the origin's answers for clients whose job is unfinished, or that reconnect after it has
-// ended.
 import { earlyTunnelNotice } from '../../commands/index.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import { waitUpTo } from '../../platform/pause.ts';

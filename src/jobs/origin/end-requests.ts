@@ -1,4 +1,3 @@
-// Passes a request to end a job on to whatever holds the job at the moment.
 import type { JobId } from '../../util/index.ts';
 import { type ActiveJob, type EndRequest, requestEnd } from './active-job.ts';
 import type { SharedStateWithEnds } from './origin-ends.ts';

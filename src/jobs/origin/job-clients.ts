@@ -1,14 +1,9 @@
-// Joins a job to the client that waits for it: for its events, its answer and its streams.
 import type { RunObject } from '../../protocol/control-reports.ts';
 import type { ActiveJob, OnEvent } from './active-job.ts';
 import { outlastsClient } from './long-waits.ts';
 import { isUnfinished, type SharedState } from './shared-state.ts';
 import { type ClientStreams, type EarlierProgress, OriginStreams } from './origin-streams.ts';
 
-/**
- * Adds the job to the unfinished ones.
- * @returns the answer for the job's client
- */
 export function addJobWithClient(
   { jobs }: SharedState,
   active: ActiveJob,

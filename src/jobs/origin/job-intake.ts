@@ -1,4 +1,3 @@
-// Takes a submitted job to the scheduler. A failure or a cancellation on the way finishes the job.
 import { realPathOrNull, reportAndAnnounceIfBlocked } from '../../platform/files/user-files.ts';
 import type { RunObject } from '../../protocol/control-reports.ts';
 import { runsInBackground } from '../../protocol/jobs/job-spec.ts';

@@ -55,14 +55,12 @@ export interface PastTry {
 export const outcomeOfTry = ({ prepared, streams }: ActiveJob, ended: TryEnd): Outcome =>
   outcomeOfChecks(ended, prepared?.checks, (streams?.unread.length ?? 0) > 0);
 
-/** Whether an attempt of the job on another node could be a first try. */
 function mayHaveFirstTry(shared: OriginServiceOptions, active: ActiveJob): boolean {
   const { spec, prepared } = active;
   if (!shared.track.isRuleOn || prepared === null) return false;
   return active.secondTry === null && mayGetSecondTry(spec, prepared.placement, prepared);
 }
 
-/** Whether a second try here could follow an attempt on that node. */
 export function mayRunHereAgain(shared: SharedState, active: ActiveJob, node: NodeId): boolean {
   const { prepared } = active;
   if (prepared === null || node === shared.self()) return false;

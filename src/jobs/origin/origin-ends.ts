@@ -52,7 +52,6 @@ export interface SharedStateWithEnds extends SharedState {
   readonly lateEnds: LateEnds;
 }
 
-/** The records of a job that has ended, before its changes are known. */
 interface DraftRecords {
   readonly job: JobRecord;
   readonly items: readonly JobRecord[];
@@ -82,7 +81,6 @@ export class OriginEnds {
     this.#shared = shared;
   }
 
-  /** Finishes a job. If it ran in a tree, its changes are first brought back from there. */
   finish(job: JobId, result: JobResult): void {
     const { jobs, ports, isDaemonEnding } = this.#shared;
     const active = jobs.get(job);
@@ -166,7 +164,6 @@ export class OriginEnds {
     closeItems(this.#shared, group, items, place);
   }
 
-  /** The service that brings the attempt's changes back; null if the attempt ran in no tree. */
   #returnsIfRanInTree(attempt: AttemptKey, place: AttemptPlace): Returns | null {
     const { returns } = this.#shared.projects;
     return returns.nodeOf(attempt) === place.node ? returns : null;

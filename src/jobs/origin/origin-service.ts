@@ -1,4 +1,3 @@
-// The entrance to a node's origin: what clients, links and the rest of the daemon can ask of it.
 import { randomBytes } from 'node:crypto';
 import { nowMs } from '../../platform/machine-loop.ts';
 import { Pending } from '../../platform/pending-requests.ts';

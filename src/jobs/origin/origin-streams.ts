@@ -57,7 +57,6 @@ const NO_PROGRESS: EarlierProgress = {
   stdinBytes: null,
 };
 
-/** Stdout or stderr on its way from the executor to the client. */
 interface Output {
   readonly toClient: OutgoingStream;
   fromExecutor: IncomingStream | null;
@@ -201,7 +200,6 @@ export class OriginStreams {
     return this.#stdin !== null;
   }
 
-  /** Whether another attempt could get all of stdin. */
   get canRestart(): boolean {
     return this.#stdin?.canRestart ?? true;
   }

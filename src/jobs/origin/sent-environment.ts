@@ -1,4 +1,3 @@
-// Decides which of the submitter's variables go to another node, and tells the user of the others.
 import { readdirSync } from 'node:fs';
 import { relative } from 'node:path';
 import { type JobId, MeshError, type NodeId, RecentMap } from '../../util/index.ts';
@@ -96,9 +95,7 @@ export interface SentEnvironment {
    * mention so far.
    */
   readonly notices: (job: { readonly hasFailed: boolean }) => readonly string[];
-  /** Searches a chunk of the command's output for the names of withheld variables. */
   readonly onOutput?: (bytes: Uint8Array) => void;
-  /** Searches the project's sources for those names. */
   readonly searchProject?: (hasFailed: boolean) => Promise<void>;
   /** The submitter's locales that the node replaces. */
   readonly missingLocales?: readonly string[];
@@ -250,7 +247,6 @@ export class EnvironmentFilter {
     return asSecrets(ofSkipped, submitter);
   }
 
-  /** Those of the named variables that are undecided secrets. */
   async undecidedAmong(
     { spec, environment }: SubmittedJob,
     roots: readonly string[],
@@ -507,7 +503,6 @@ export class EnvironmentFilter {
     };
   }
 
-  /** Which secrets the user lets travel with this project, or why that can't be read. */
   #decisionsOf(root: string, node?: NodeId): Readonly<Record<string, SecretDecision>> | MeshError {
     try {
       return this.#options.secrets.variablesOf(root, node);
@@ -528,7 +523,6 @@ function mentionsIn(command: JobSpec['command'], names: readonly string[]): Vari
   return mentions;
 }
 
-/** Sends only the variables that the job's spec names, and says why. */
 function onlyNamedVariables({ env }: JobSpec, cause: MeshError): SentEnvironment {
   const notices = [`no variables were sent: ${cause.message}`];
   return {

@@ -31,7 +31,6 @@ import type { PreparedJob } from './preparation/job-preparation.ts';
 import type { JobFacts } from './records/record-context.ts';
 import type { EnvironmentFilter } from './sent-environment.ts';
 
-/** Sends projects' files to executors, and brings changes back. */
 export interface ProjectSync {
   readonly sync: Pick<JobStarts, 'openChannelTo' | 'begin' | 'abort'>;
   readonly firstCopies: Pick<FirstCopies, 'send'>;
@@ -142,7 +141,6 @@ export interface OriginServiceOptions extends ThisNode {
   };
 }
 
-/** What `OriginService` shares with the other files of this folder. */
 export interface SharedState extends OriginServiceOptions {
   readonly jobs: Map<JobId, ActiveJob>;
   readonly acks: Acknowledgements;

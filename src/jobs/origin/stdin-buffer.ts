@@ -158,7 +158,6 @@ export class StdinBuffer {
     this.#creditedBytes = offset;
   }
 
-  /** Lets go of the stream to the attempt. */
   drop(how: StreamRelease): void {
     const sink = this.#sink;
     this.#sink = null;
@@ -228,7 +227,6 @@ export class StdinBuffer {
     else this.#stopReading();
   }
 
-  /** The command reads no more, so the client stops sending and nothing is kept. */
   #stopReading(): void {
     this.#source?.abort();
     this.#chunks = [];

@@ -1,8 +1,6 @@
-// The results and reasons of jobs that the origin ends without the scheduler's help.
 import type { ErrorCode } from '../../util/index.ts';
 import type { JobResult } from '../rules/scheduling/origin-job.ts';
 
-/** The fields of the result of a job that never came to the scheduler. */
 export const NOT_PLACED = {
   attempts: 0,
   queueMs: 0,

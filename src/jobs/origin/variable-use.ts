@@ -85,7 +85,6 @@ export async function isReadByTool(name: string, root: string, use: VariableUse)
   return false;
 }
 
-/** Whether the command may read a variable, given all mentions of it. */
 export async function isReadBy(
   use: VariableUse,
   mentions: readonly Mention[],

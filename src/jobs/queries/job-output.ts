@@ -49,7 +49,6 @@ interface Piece {
   readonly wasLinked: boolean;
 }
 
-/** Reads the output of any job of the mesh from the node where its newest attempt runs or ran. */
 export class JobOutput {
   readonly #options: JobOutputOptions;
 

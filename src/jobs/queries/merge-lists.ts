@@ -1,4 +1,3 @@
-// Merges, checks, sorts and limits the job records that the nodes of the mesh report.
 import type { ListedJob } from '../../protocol/control-reports.ts';
 import type { PlainQuestion, WatchQuestion } from '../../protocol/jobs/job-query.ts';
 import type { JobRecord } from '../../protocol/jobs/job-record.ts';

@@ -32,7 +32,6 @@ export interface LogsTarget {
   readonly creditBytes: number;
 }
 
-/** Takes the bytes of a log that is read. */
 export type LogSink = Pick<OutputSink, 'bytes' | 'switchTo'>;
 
 /** Hands a log to a function of this daemon, until `signal` aborts. */

@@ -35,7 +35,6 @@ import type { ThisNode } from '../../mesh/index.ts';
 /** The id of every job begins with this. */
 const ANY_PREFIX = '';
 
-/** What queries about the mesh's jobs need of those that were submitted at this node. */
 export type OriginJobs = Pick<OriginService, 'records' | 'find' | 'droppedAt' | 'wait' | 'cancel'>;
 
 /** Jobs of which an attempt runs here, or ran here and is still kept. */
@@ -234,7 +233,6 @@ const ioFailure = (message: string): ReadEnd => ({ ok: false, kind: 'io', end: 0
 
 export type LocalOutput = Pick<RunnerOutput, 'read'>;
 
-/** Reads output logs through this node's runner, which writes them. */
 export class RunnerOutput {
   readonly #runner: () => Promise<Runner | null>;
 

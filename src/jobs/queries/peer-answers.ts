@@ -71,10 +71,6 @@ export interface JobAnswersOptions extends ThisNode, Pick<FindingNode, 'attempts
 
 type Ask = Extract<QueryMessage, { t: 'query.ask' }>;
 
-/**
- * Answers other members' questions about jobs here, and their requests to cancel, steer, drain,
- * upgrade or forget.
- */
 export class PeerAnswers {
   readonly #options: JobAnswersOptions;
   readonly #open = new Map<NodeId, Map<number, AbortController>>();

@@ -115,7 +115,6 @@ export class PeerQuestions {
     );
   }
 
-  /** Called when a member is linked again: sends it the questions that it has not answered yet. */
   linkUp(node: NodeId): void {
     this.#stopAwaitingLink(node);
     for (const [id, { node: askedNode, question }] of this.#open.entries()) {
@@ -174,7 +173,6 @@ export function errorOf(answer: Extract<JobAnswer, { kind: 'error' }>): MeshErro
     : new MeshError(code, answer.message);
 }
 
-/** The error for an answer that is not of the expected kind. */
 export const errorOfOther = (answer: JobAnswer, who = 'it'): MeshError =>
   answer.kind === 'error'
     ? errorOf(answer)

@@ -13,7 +13,6 @@ const PLACES_MAX = 256;
 
 type JobSteeringOptions = JobOutputOptions & { readonly localSteering: LocalSteering };
 
-/** Where a job's command runs. */
 interface Place {
   readonly job: JobId;
   readonly attempt: number;

@@ -1,4 +1,3 @@
-// Words how a caller can keep a command running, after the processes that a job has left were ended.
 import { defaultClassLists } from '../../commands/rules/classes/class-lists.ts';
 import { classify } from '../../commands/rules/classify.ts';
 import { walkCommand } from '../../commands/rules/shell/command-walk.ts';

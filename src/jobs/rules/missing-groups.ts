@@ -1,4 +1,3 @@
-// Words the lack of groups, for `doctor` and for a job that a container engine has refused.
 import type { Upkeep } from '../../protocol/mesh/upkeep.ts';
 import { namesOf } from '../../util/index.ts';
 

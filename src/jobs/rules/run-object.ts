@@ -21,7 +21,6 @@ const NO_CHANGES: Changes = {
 
 type Submitted = 'job' | 'origin_id' | 'origin' | 'command' | 'background' | 'submitted_ms';
 
-/** The record of a job that was just submitted; everything else is still empty. */
 export const NO_RECORD: Omit<JobRecord, Submitted> = {
   ...(mapFields(RESULT_FIELDS, ({ initial }: ResultField) => initial) as Pick<
     JobRecord,
@@ -81,7 +80,6 @@ export function runObjectOf(
   };
 }
 
-/** A run object as users and their scripts get it. */
 export function shownRun<
   Run extends Pick<RunObject, 'changes' | 'notice_facts' | 'local_cause' | 'away'>,
 >(run: Run & { readonly group_index?: number }) {
@@ -100,13 +98,11 @@ export function shownRun<
 export const hasChangesToApply = ({ changes, all_applied: areApplied }: JobRecord): boolean =>
   changes !== null && changes.conflicts.length + changes.held_back.length > 0 && !areApplied;
 
-/** An error as users and their scripts get it. */
 export const shownError = ({ code, message }: JobError) => ({ code, message });
 
 const howToFollow = (job: string): string =>
   `follow it with \`${cliCommand(`logs -f ${job}`)}\` or the tool job_output, wait for it with \`${cliCommand(`wait ${job}`)}\`; do not start it again`;
 
-/** What a record shows as the command of `meshwork shell`. */
 export const SHELL_COMMAND = 'shell';
 
 /**

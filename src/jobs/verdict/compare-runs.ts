@@ -1,5 +1,3 @@
-// Compares two runs of one command on the same files.
-
 export interface Run {
   /** Null unless it has exited. */
   readonly exitCode: number | null;

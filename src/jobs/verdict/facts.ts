@@ -1,4 +1,3 @@
-// What a verdict is made from, and what it says.
 import type { Doubt, DoubtedJob } from '../../commands/rules/doubts.ts';
 import type { LineChecks } from '../../commands/rules/line-checks.ts';
 import type { JobSpec } from '../../protocol/jobs/job-spec.ts';

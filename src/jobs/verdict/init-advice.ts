@@ -1,4 +1,3 @@
-// Decides whether a job that ran here is worth a notice that names `meshwork init`.
 import type { ReasonToStay } from '../../commands/rules/reasons-to-stay.ts';
 import type { Outcome } from '../../protocol/jobs/jobs.ts';
 import type { FailedTry } from '../../protocol/jobs/journal-entries.ts';

@@ -31,7 +31,6 @@ export class BuildLog {
     addCount(this.#compiled, node);
   }
 
-  /** Counts a file that has to compile here. */
   countKept(cause: KeptCause): void {
     this.#keptCount += 1;
     if (this.#causes.size < CAUSES_MAX) this.#causes.add(escapeControls(describeKeptCause(cause)));

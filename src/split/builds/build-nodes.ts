@@ -1,4 +1,3 @@
-// The nodes that may compile for a build, and their free slots.
 import { MS_PER_SECOND, sumOf } from '../../util/index.ts';
 import { reasonsText } from '../../protocol/jobs/refusal-reasons.ts';
 import { waitUntil } from '../../platform/pause.ts';

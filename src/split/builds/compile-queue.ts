@@ -34,12 +34,10 @@ const LOAD_EVERY_MS = MS_PER_SECOND;
 /** A shell reports a program that a signal has ended with a code above this. */
 const SIGNAL_CODES_ABOVE = 128;
 
-/** What it takes to compile a file on another node. */
 interface Sending extends Survey {
   readonly compilation: Compilation;
 }
 
-/** An object of another node. */
 interface Returned {
   readonly compilation: Compilation;
   readonly node: NodeReport;

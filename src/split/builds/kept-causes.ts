@@ -1,5 +1,3 @@
-// Why a file of a build has to compile here.
-
 /** Each text follows "because of". */
 const TEXTS = {
   option: (word) => word,

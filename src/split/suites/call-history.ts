@@ -1,4 +1,3 @@
-// What earlier runs have shown of one call of a test runner.
 import { z } from 'zod';
 import type { Home } from '../../client/types.ts';
 import { trackSnapshotSchema } from '../../jobs/rules/tries/track-record.ts';

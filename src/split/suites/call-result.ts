@@ -1,4 +1,3 @@
-// What one caught call of a test runner reports to its split run.
 import type { RunReport } from '../../client/run-reports.ts';
 import type { Changes } from '../../client/types.ts';
 import type { PartReport } from '../split-facts.ts';

@@ -32,7 +32,6 @@ import { runUnplanned } from './unplanned-run.ts';
  */
 const PARENT_CHECK_MS = 500;
 
-/** What a catcher has handed to this process. */
 interface Handover {
   readonly session: Session;
   readonly orders: SessionOrders;

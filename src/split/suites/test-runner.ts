@@ -4,7 +4,6 @@
 import type { Variables } from '../variables.ts';
 import type { ReportedDependence } from './parts/dependence.ts';
 
-/** A start of a test runner, as it was caught. */
 export interface TestRunnerCall {
   /**
    * The words that start the test runner, such as `node`, its options and the test runner's script.

@@ -30,7 +30,6 @@ export interface CallStreams {
   readonly showProgress: (line: string | null) => void;
 }
 
-/** A caught call, with what runs and shows it on this machine. */
 export interface LocalCall {
   readonly testRunner: TestRunner;
   readonly call: TestRunnerCall;

@@ -1,4 +1,3 @@
-// The forms in which a toolchain describes its commands.
 import { phrasesIn } from '../../util/index.ts';
 
 /**

@@ -1,6 +1,3 @@
-// The form in which a table says what a program does with the paths among its words.
-
-/** What a program does with a path. */
 export type Access =
   /** It reads the path. But the word may also be a pattern, so it counts only if the file exists. */
   | 'search'
@@ -14,7 +11,6 @@ export type Access =
   /** It changes only the owner, an ACL or other attributes. */
   | 'owner';
 
-/** What an argument is to a program. */
 export type Role =
   | Access
   /** It names no file. */

@@ -1,5 +1,3 @@
-// The form in which a toolchain names its packages that are clients of a database.
-
 export type DatabaseServer = 'postgres' | 'mysql' | 'redis' | 'mongo';
 
 export interface PackageManifests {

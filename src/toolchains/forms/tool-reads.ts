@@ -1,5 +1,3 @@
-// The form in which a toolchain says which config files, output folders and compilers a tool uses
-// without its arguments naming them.
 import type { UserSettings } from './user-settings.ts';
 
 /**

@@ -1,5 +1,3 @@
-// The form in which a node asks a program for its version.
-
 export interface VersionProbe {
   readonly args: readonly string[];
   /** The first group is the version. Searched in stdout, then in stderr, where java prints it. */

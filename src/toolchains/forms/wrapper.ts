@@ -1,5 +1,3 @@
-// The form in which a table describes a wrapper.
-
 /**
  * A wrapper is a program that runs another command, such as `timeout`, `env` or `npx`. These fields
  * say where that command stands among the wrapper's words.

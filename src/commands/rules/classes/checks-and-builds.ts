@@ -1,4 +1,3 @@
-// Tells whether a line is known to do nothing but check and build, so that it can be run again.
 import { changesFiles } from '../line-needs.ts';
 import type { Invocation, OtherWord, Walk } from '../shell/command-walk.ts';
 import { scriptCallOf } from '../shell/package-scripts.ts';

@@ -1,4 +1,3 @@
-// Classifies the commands whose class depends on their operands in ways that no pattern can express.
 import { byNames, wordSet } from '../../../util/index.ts';
 import { programsWith } from '../../../toolchains/tables/collect.ts';
 import type { CommandArg, CommandClass } from '../../../settings/rules/command-pattern.ts';

@@ -1,4 +1,3 @@
-// How an editor calls formatters, linters and language servers.
 import type { EditorCalls } from '../../../toolchains/forms/commands.ts';
 import { fromToolchains } from '../../../toolchains/tables/collect.ts';
 import { defaultClassTexts } from './default-class-patterns.ts';

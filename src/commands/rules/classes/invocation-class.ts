@@ -1,4 +1,3 @@
-// Finds the class of one call of a program, and the reason for it.
 import {
   type CommandClass,
   patternMatches,
@@ -199,6 +198,5 @@ export function workingCommandsOf(
   });
 }
 
-/** The working commands that are not light. */
 export const workIn = (invocations: readonly Invocation[], lists: ClassLists): WorkingCommand[] =>
   workingCommandsOf({ invocations }, lists).filter((one) => one.class !== 'light');

@@ -1,4 +1,3 @@
-// Finds the package script or the file that a call runs, and the class that follows from its name.
 import { baseName } from '../../../settings/rules/command-pattern.ts';
 import { operandsOf } from '../operands.ts';
 import { type Invocation, isOwnFile } from '../shell/command-walk.ts';

@@ -63,7 +63,6 @@ function hasVerbs(name: string): boolean {
     .every((step) => VERBS.has(step[0] ?? '') || VERBS.has(step.at(-1) ?? ''));
 }
 
-/** Whether the name of a script or a task says that it checks or builds, and no more. */
 export const saysCheckOrBuild = (name: string): boolean =>
   NOUNS.has(name) || (hasVerbs(name) && !saysMore(name));
 

@@ -1,4 +1,3 @@
-// Recognises the commands that serve or watch, and so run until somebody ends them.
 import { operandsOf } from '../operands.ts';
 import type { Variables } from '../../../util/index.ts';
 import type { Invocation } from '../shell/command-walk.ts';
@@ -10,7 +9,6 @@ import { isContainerServer } from './container-servers.ts';
 import { namedTasksOf } from './task-tools.ts';
 
 interface Circumstances {
-  /** Whether a person sits at the command's terminal. */
   readonly isAttended?: boolean;
   readonly env?: Variables;
 }

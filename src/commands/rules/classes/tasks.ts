@@ -19,7 +19,6 @@ export function tasksOf({ program, args, pathsFromInput }: Invocation): readonly
 /** The environments of tox that run the tests with one Python: `py`, `py312-django5`, `3.12`. */
 export const PYTHON_VERSION = /^(?:(?:py){1,2}[\d.]*|\d\.\d+)(?=-|$)/;
 
-/** Whether the name of a task or of a package script says that it checks or builds, and no more. */
 export function namesCheckOrBuild(name: string): boolean {
   const isComputed = /[$`]/.test(name);
   const isChecker = isListedAmong('checks', name);

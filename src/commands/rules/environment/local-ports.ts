@@ -1,4 +1,3 @@
-// Finds the ports of localhost that a command's variables, arguments or files refer to.
 import type { ClientEnvironment } from '../../../protocol/jobs/job-spec.ts';
 import type { DatabaseServer } from '../../../toolchains/forms/server-clients.ts';
 import { describesMachine } from './variable-tables.ts';

@@ -1,4 +1,3 @@
-// Replaces a submitter's locale by one that the executor has.
 import type { Variables } from '../../../util/index.ts';
 
 const LOCALE_VARIABLE =

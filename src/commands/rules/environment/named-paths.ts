@@ -1,5 +1,3 @@
-// Finds paths in the values of environment variables, and translates those in the project for
-// another node.
 import { literalPattern } from '../../../util/index.ts';
 import { isSystemPath } from '../system-paths.ts';
 

@@ -1,4 +1,3 @@
-// Decides which of the submitter's environment variables are sent to another node.
 import { functionIn } from '../../../protocol/jobs/inherited-variables.ts';
 import {
   ANY_ENV_NAME,

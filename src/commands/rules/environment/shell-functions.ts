@@ -1,4 +1,3 @@
-// Finds the exported bash functions that a command calls.
 import { exportedFunctions, type Functions } from '../../../protocol/jobs/inherited-variables.ts';
 import type { ClientEnvironment, Command } from '../../../protocol/jobs/job-spec.ts';
 import { quoted } from '../../../util/index.ts';

@@ -1,4 +1,3 @@
-// Tells the submitter which variables were not sent to another node, why not, and how to send them.
 import { ENV_NAME } from '../../../protocol/jobs/job-spec.ts';
 import { cliCommand, namesOf } from '../../../util/index.ts';
 import { isProxy } from './local-ports.ts';

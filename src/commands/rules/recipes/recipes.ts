@@ -1,4 +1,3 @@
-// Finds the shell lines that a call of make may run, and what kind of goals it is given.
 import type { CommandArg } from '../../../settings/rules/command-pattern.ts';
 import type { Variables } from '../../../util/index.ts';
 import { isUsualGoal } from '../classes/names.ts';

@@ -63,7 +63,6 @@ const FUNCTIONS_MAX = 64;
 /** Longest text that is parsed. Commands are always shorter, package scripts may not be. */
 const LINE_CHARS_MAX = 131_072;
 
-/** One call of a program. */
 export interface Invocation {
   /** The program's name, without its folder. */
   readonly name: string;

@@ -1,4 +1,3 @@
-// Finds the `cd DIR &&` with which coding agents begin many of their lines.
 import type { ParsedScript } from 'unbash';
 import { readWord } from './shell-line.ts';
 

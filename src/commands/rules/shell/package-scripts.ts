@@ -1,4 +1,3 @@
-// Recognises calls of package scripts, such as `npm run build`.
 import type { CommandArg } from '../../../settings/rules/command-pattern.ts';
 import { byNames, quoteWord, wordsIn } from '../../../util/index.ts';
 import { anyOfNames, fromPrograms } from '../../../toolchains/tables/collect.ts';

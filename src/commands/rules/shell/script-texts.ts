@@ -1,4 +1,3 @@
-// Finds the text of a package script in a package.json.
 import { isTable, parseJson, quoteWord } from '../../../util/index.ts';
 
 /** The scripts by name; none if the file is broken. */

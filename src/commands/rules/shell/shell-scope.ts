@@ -1,4 +1,3 @@
-// What a shell knows at one place of a line, and how assignments and builtins change that.
 import type { Assignment, Redirection, SyntaxNode } from 'unbash';
 import type { CommandArg } from '../../../settings/rules/command-pattern.ts';
 import type { Variables } from '../../../util/index.ts';
@@ -86,7 +85,6 @@ export const startScope = (env: Variables = {}): Scope => ({
   isPiped: false,
 });
 
-/** Copies a scope, so that changes to the copy don't reach it. */
 export const fork = (scope: Scope): Scope => ({
   ...scope,
   plainValues: new Map(scope.plainValues),

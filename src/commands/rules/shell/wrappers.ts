@@ -1,4 +1,3 @@
-// Finds the command that a wrapper runs, by the entries of wrapper-table.ts.
 import type { Wrapper } from '../../../toolchains/forms/wrapper.ts';
 import type { CommandArg } from '../../../settings/rules/command-pattern.ts';
 import { nextOperand } from '../operands.ts';

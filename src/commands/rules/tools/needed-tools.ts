@@ -1,4 +1,3 @@
-// Lists the executables that a node must have on its PATH to run a command line.
 import { byNames, wordSet, wordsIn } from '../../../util/index.ts';
 import { fromPrograms, programsWith } from '../../../toolchains/tables/collect.ts';
 import type { Invocation } from '../shell/command-walk.ts';

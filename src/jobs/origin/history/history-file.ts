@@ -1,4 +1,3 @@
-// Reads and writes `jobs/history.json`, which has the durations and memory peaks of commands.
 import { z } from 'zod';
 import { readJsonFile, writeJsonFileAsync } from '../../../platform/files/json-file.ts';
 import { CORES_MAX } from '../../../protocol/mesh/facts.ts';

@@ -25,14 +25,12 @@ import { ProjectLocator } from './project-locator.ts';
 const WRITE_DELAY_MS = 20_000;
 const ESTIMATES_PER_TICK = 100;
 
-/** The parts of a job that its history depends on. Every `Submission` has them. */
 interface HistoryJob {
   readonly command: Command;
   readonly cwd: { readonly path: string };
   readonly placement: Pick<PlacementRequest, 'jobClass' | 'coreUse'>;
 }
 
-/** Stores the durations and memory peaks of earlier commands in `jobs/history.json`. */
 export class HistoryStore {
   readonly #path: string;
   readonly #log: Logger;

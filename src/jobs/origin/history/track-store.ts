@@ -381,7 +381,6 @@ export class TrackStore {
     this.#writeThrottled();
   }
 
-  /** Keeps the command here until `unmark`. */
   mark(line: CommandInFolder, why: string): void {
     this.#record.mark(this.idOf(line), why);
     this.#write();

@@ -1,4 +1,3 @@
-// Converts between the entries of the origin's journal and the types of the scheduler.
 import type { ClientEnvironment, JobSpec } from '../../../protocol/jobs/job-spec.ts';
 import type { OpenEntry, OriginEntry, PlaceEntry } from '../../../protocol/jobs/journal-entries.ts';
 import type { JobId } from '../../../util/index.ts';

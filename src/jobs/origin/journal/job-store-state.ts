@@ -1,4 +1,3 @@
-// What the entries of an origin's journal add up to.
 import type { JobRecord } from '../../../protocol/jobs/job-record.ts';
 import { asBackgroundJob } from '../../../protocol/jobs/job-spec.ts';
 import type {

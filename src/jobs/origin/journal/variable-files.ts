@@ -26,9 +26,6 @@ const variablesSchema = z.strictObject({
    */
   environment: clientEnvironmentSchema.optional(),
 });
-/**
- * A job's variables, which may be secrets. They are needed to start the job, and not after its end.
- */
 export type JobVariables = Readonly<z.infer<typeof variablesSchema>>;
 
 export interface SplitEntry {
@@ -44,10 +41,6 @@ const EXTENSIONS = /\..*$/;
 
 export const hasVariableFile = (entry: OpenEntry): boolean => entry.values_apart === true;
 
-/**
- * Separates an entry from its variables, which may be secrets.
- * @param openJob the unfinished job that the entry is about, if there is one
- */
 export function splitOffVariables(entry: OriginEntry, openJob: OpenEntry | undefined): SplitEntry {
   if (entry.e === 'open') return splitSubmission(entry);
   if (entry.e === 'detached' && openJob !== undefined) return splitMoveToBackground(entry, openJob);
@@ -95,10 +88,6 @@ export function withVariables(entry: OpenEntry, { env, environment }: JobVariabl
   return environment === undefined ? whole : { ...whole, environment };
 }
 
-/**
- * Stores the variables of unfinished jobs outside of the append-only journal, so that they can be
- * deleted.
- */
 export type VariableStore = Pick<VariableFiles, keyof VariableFiles>;
 
 /**

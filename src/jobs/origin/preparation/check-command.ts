@@ -1,4 +1,3 @@
-// Refuses commands that no shell could run.
 import type { ClientEnvironment, JobSpec } from '../../../protocol/jobs/job-spec.ts';
 import { nothingRun } from '../../../util/index.ts';
 

@@ -1,4 +1,3 @@
-// Reads a command with the settings and scripts of its project.
 import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
 import {
@@ -107,7 +106,6 @@ async function rootWithSettings(folder: string, reader: SmallFileReader): Promis
   return rootWithSettings(dirname(folder), reader);
 }
 
-/** Classifies a job's command, or an item of its group, with the scripts and functions it runs. */
 export async function classifyIn(
   surroundings: Surroundings,
   typed: Command,

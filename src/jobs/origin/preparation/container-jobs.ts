@@ -1,4 +1,3 @@
-// What is special about preparing a job that uses a container tool.
 import { CONTAINER_TOOLS, type Containers } from '../../../commands/rules/classes/containers.ts';
 import { isChange } from '../../../commands/rules/line-needs.ts';
 import type { MustLeave } from '../../../commands/rules/placement-request.ts';

@@ -33,7 +33,6 @@ export async function environmentNeedsOf(
   });
 }
 
-/** Adds what the environments ask of a node, and takes out the tools that they would bring. */
 export function withEnvironments(
   request: PlacementRequest,
   { used, reasonToStay, needsOwnPath }: EnvironmentNeeds,

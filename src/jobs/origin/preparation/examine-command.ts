@@ -98,7 +98,6 @@ export interface PreparationContext
   >;
 }
 
-/** Who chooses the job's node, as far as the command and its options tell. */
 interface Routing {
   /** Why this machine can't run the job; undefined if it can, or if a node is named. */
   readonly mustLeave: MustLeave | undefined;

@@ -1,4 +1,3 @@
-// Tells whether a command needs a job, and learns from those that ran without one.
 import { type MachineLists, matchClass } from '../../../commands/rules/classes/class-lists.ts';
 import { boundPatternOfProject } from '../../../commands/rules/classes/invocation-class.ts';
 import { lineChecksOf } from '../../../commands/rules/line-checks.ts';

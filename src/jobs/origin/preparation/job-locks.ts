@@ -1,4 +1,3 @@
-// Finds the locks that a job must hold while it runs.
 import { locksFor } from '../../../commands/rules/command-locks.ts';
 import { namesRemoteDatabase } from '../../../commands/rules/environment/local-ports.ts';
 import type { ReasonToStay } from '../../../commands/rules/reasons-to-stay.ts';

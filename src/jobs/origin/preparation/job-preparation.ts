@@ -1,4 +1,3 @@
-// Turns a submitted job into what the scheduler needs to place it.
 import { homedir } from 'node:os';
 import {
   captureContext,
@@ -268,7 +267,6 @@ function mayStartInHome({ command: { spec, routing }, project }: Findings): bool
   return (spec.group?.commands ?? [spec.command]).every(onlyAsksAboutMachine);
 }
 
-/** What placement learns from a job's command and options alone. */
 const placementByWords = (spec: JobSpec, classified: Classification) => ({
   jobClass: classified.class,
   classReason: classified.reason,
@@ -384,7 +382,6 @@ function coverageNotices(
 const faultNotices = (settingsFault: string | null): string[] =>
   settingsFault === null ? [] : [`${settingsFault} The command runs without these settings`];
 
-/** The parts of the submitter's context that are sent with the request for a slot. */
 async function sentContextOf(
   { command, project, reasonsToStay, environments: { used } }: Findings,
   { login, user, environments, probe }: PreparationContext,

@@ -1,4 +1,3 @@
-// Finds what this machine lacks to run a command: a requirement, a tool, or a container engine.
 import { toolsAsCalled } from '../../../commands/index.ts';
 import { CONTAINER_TOOLS } from '../../../commands/rules/classes/containers.ts';
 import type { MustLeave } from '../../../commands/rules/placement-request.ts';

@@ -1,4 +1,3 @@
-// Whether undecided secrets keep a job here, or stop one that has to leave.
 import { onlyAsksAboutMachine } from '../../../commands/rules/machine-questions.ts';
 import type { ReasonToStay } from '../../../commands/rules/reasons-to-stay.ts';
 import {

@@ -1,4 +1,3 @@
-// Finds the tools that a job needs, with their versions here and those that its project pins.
 import { familyOf, MANAGED_TOOLS } from '../../../toolchains/tables/managed-tools.ts';
 import {
   type Caller,

@@ -1,4 +1,3 @@
-// Which withheld variables keep a command here, by what it is run for.
 import { join } from 'node:path';
 import { type Caller, programUseOf } from '../../../commands/index.ts';
 import { workIn } from '../../../commands/rules/classes/invocation-class.ts';

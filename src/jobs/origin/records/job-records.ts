@@ -1,5 +1,3 @@
-// Builds the records of jobs at their origin: what `jobs` lists, and what a client gets as its
-// result.
 import {
   ERROR_CHARS_MAX,
   type JobError,
@@ -125,7 +123,6 @@ export function resumedRecordOf(record: JobRecord, wallMs: number): JobRecord {
   };
 }
 
-/** How long the command of an unfinished job has run, by the wall clock. */
 export const runTimeMs = (record: JobRecord, wallMs: number): number =>
   Math.max(0, wallMs - record.submitted_ms - record.queue_ms - record.sync_ms - record.dispatch_ms);
 
@@ -167,7 +164,6 @@ function lateEndOf(
   return cancelAsked ? endOfOutcome(outcome, place) : nodeDownEnd(executorDownText(place.name));
 }
 
-/** The record that is shown while the changes of a job that has ended are brought back. */
 export function returningRecordOf(ended: JobRecord, detail: string): JobRecord {
   return {
     ...ended,

@@ -1,4 +1,3 @@
-// The fields of an ended job's record that `meshwork stats` counts and `meshwork jobs` shows.
 import {
   type JobRecord,
   type LocalCause,

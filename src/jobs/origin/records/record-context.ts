@@ -1,4 +1,3 @@
-// The facts from which the record of a job is made, apart from those of the scheduler.
 import type { Facts } from '../../../protocol/mesh/facts.ts';
 import type { ClientEnvironment, JobSpec } from '../../../protocol/jobs/job-spec.ts';
 import type { JobId, MeshId, NodeId } from '../../../util/index.ts';

@@ -1,4 +1,3 @@
-// What a record says about how to submit its job again.
 import { hasRequirements } from '../../../commands/rules/placement-request.ts';
 import { isInheritedVariable } from '../../../protocol/jobs/inherited-variables.ts';
 import type { ByOption } from '../../../protocol/jobs/job-options.ts';

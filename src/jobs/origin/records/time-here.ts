@@ -1,4 +1,3 @@
-// Tells how long a job that ran on another node would have taken here.
 import type { JobRecord } from '../../../protocol/jobs/job-record.ts';
 import { type MeasuredRun, timeHereMs } from '../../rules/history/same-work.ts';
 import { hasSucceeded } from '../../rules/run-object.ts';

@@ -1,4 +1,3 @@
-// Finds out whether ctest has run tests, for `left-states.ts`.
 import type { Watcher } from '../attempt.ts';
 import { buildOf } from '../left-states.ts';
 import { PathInOutput } from './tree-path.ts';

@@ -44,7 +44,6 @@ export async function withDoubtOfLocale(
   return { ...returned, doubts: [...(returned.doubts ?? []), { kind: 'other locale', text }] };
 }
 
-/** Looks at what a second try has made of the sources. */
 export function watchSources({ shared, active, attempt }: Watched): Watcher | undefined {
   const first = active.secondTry?.first?.made;
   if (first === undefined) return undefined;

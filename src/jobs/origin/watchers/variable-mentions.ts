@@ -22,7 +22,6 @@ const WITHOUT_DEPENDENCIES = ['node_modules', '.venv', 'venv'].map(
   (folder) => `:(exclude,glob)**/${folder}/**`,
 );
 
-/** Finds which of some variables the words of a command, its output or its project mention. */
 export class VariableMentions {
   readonly #unmentioned: Set<string>;
   /** Most names are one word, but some are like `db.password`, and one may have no word at all. */
@@ -84,7 +83,6 @@ const SKIPPED_FOR_VARIABLES = [
 ].map((files) => `:(exclude,glob)**/${files}`);
 const WHOLE_PROJECT = ['.'];
 
-/** A file of the project that has a name as a whole word. */
 export interface Mention {
   readonly name: string;
   readonly root: string;

@@ -4,7 +4,6 @@ import type { ActiveJob } from '../active-job.ts';
 import type { Attempt } from '../attempt.ts';
 import type { SharedState } from '../shared-state.ts';
 
-/** What a watcher is made from. */
 export interface Watched {
   readonly shared: SharedState;
   readonly active: ActiveJob;

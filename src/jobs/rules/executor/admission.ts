@@ -41,10 +41,6 @@ const refuseAsFull = (text: string, waitsFor: WaitsFor): Decision => ({
 export const RUNNER_SILENT =
   'does not answer where it runs commands: that process is stopped, or waits for a disk';
 
-/**
- * Decides which jobs get a slot of this machine. Other nodes get only what the machine's owner
- * leaves them.
- */
 export class Admission {
   readonly #options: AdmissionOptions;
   readonly #reservations: Reservations;

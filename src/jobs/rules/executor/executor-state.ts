@@ -1,4 +1,3 @@
-// The inputs, effects and shared types of the `Executor` state machine.
 import type { LeaseInput, LeaseKey } from '../../../sync/rules/sync-events.ts';
 import type { AttemptKey, JobId, NodeId } from '../../../util/index.ts';
 import type {

@@ -42,7 +42,6 @@ export function renewedLease(
     : renewed;
 }
 
-/** The reason to refuse this `job.start` in spite of its lease; null if the command may start. */
 export function startRefusal(
   start: JobMessageOf<'job.start'>,
   leased: Leased,

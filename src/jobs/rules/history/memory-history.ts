@@ -12,10 +12,6 @@ export const MEMORY_NOTED_BYTES_MIN = 256 * MIB;
 /** The stored form of the history, the least recently used key first. */
 export type MemorySnapshot = readonly [key: string, peaks: readonly number[]][];
 
-/**
- * Remembers how many bytes of memory commands take at their peak. Commands that always take little
- * are not kept.
- */
 export class MemoryHistory {
   readonly #peaks = new RecentMap<string, readonly number[]>(KEYS_MAX);
 

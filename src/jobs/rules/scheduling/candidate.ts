@@ -1,5 +1,3 @@
-// What placement knows about each node that is a candidate for a job, and how many of its slots are
-// free.
 import type { NodeId } from '../../../util/index.ts';
 import type { Facts, Load } from '../../../protocol/mesh/facts.ts';
 import { type Reason, SLOTLESS_MAX } from '../../../protocol/jobs/jobs.ts';

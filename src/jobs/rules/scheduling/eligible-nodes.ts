@@ -52,10 +52,6 @@ export interface Choice {
 
 const byRule = (code: RuleCode, why: string): Explanation => ({ kind: 'rule', code, why });
 
-/**
- * Chooses the nodes that may get the job, by its class, the project's products and the time that it
- * took before.
- */
 export function chooseNodes(
   assessed: readonly Assessment[],
   self: Candidate,

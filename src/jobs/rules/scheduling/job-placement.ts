@@ -1,4 +1,3 @@
-// Asks `place` about a job of the origin's table, with all that the origin knows by now.
 import type { NodeId } from '../../../util/index.ts';
 import type { Candidate } from './candidate.ts';
 import type { OriginJob } from './job-table.ts';

@@ -10,7 +10,6 @@ import { stepsToLeave } from './steps-to-leave.ts';
 
 export const ASKED_FOR: LocalCause = { code: 'asked', text: 'you asked for this machine' };
 
-/** Why an automatically placed job runs here, if it comes to that. */
 export function localCauseOf(findings: Findings): LocalCause {
   const { choice, ranked, missingCopies } = findings;
   const { keptHereBy, explanation } = choice;

@@ -1,4 +1,3 @@
-// The states of a job at its origin, and the inputs and effects of the `Origin` state machine.
 import type { LeaseKey, SyncInput, SyncPhase } from '../../../sync/rules/sync-events.ts';
 import type { AttemptKey, ErrorCode, JobId, LeaseId, NodeId } from '../../../util/index.ts';
 import type { LocalCause, NodeAway } from '../../../protocol/jobs/job-record.ts';

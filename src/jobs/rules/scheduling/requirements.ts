@@ -1,5 +1,3 @@
-// Compares a job's requirements (system, tools, versions, labels, memory) with a node, and lists
-// what is unmet.
 import { formatSize, splitAtEquals } from '../../../util/index.ts';
 import type { PlacementRequest, ToolRules } from '../../../commands/rules/placement-request.ts';
 import {

@@ -1,4 +1,3 @@
-// Builds `job.reserve`, the message that asks a node for a slot.
 import { isProvidedBy } from '../../../toolchains/tables/managed-tools.ts';
 import { isUserPlaced } from '../../../commands/rules/placement-request.ts';
 import { NESTING_MAX } from '../../../protocol/jobs/job-spec.ts';

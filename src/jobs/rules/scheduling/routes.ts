@@ -1,5 +1,3 @@
-// Finds what has really decided an automatic placement, and says it in one sentence for each
-// candidate.
 import type { PlacementRequest } from '../../../commands/rules/placement-request.ts';
 import type { Candidate, Rejection } from './candidate.ts';
 import type { Choice } from './eligible-nodes.ts';

@@ -39,7 +39,6 @@ export interface ScoreTerms {
   readonly slownessSource: 'history' | 'cores';
 }
 
-/** What is expected of a job before it is known where it runs. */
 export interface Expectation {
   /** The expected run time in seconds on this node, if it is idle. */
   readonly hereS: number;

@@ -1,4 +1,3 @@
-// Finds what the user can do so that a command that stays here may go to another node.
 import type { PlacementRequest } from '../../../commands/rules/placement-request.ts';
 import { asObjection } from '../../../commands/rules/reasons-to-stay.ts';
 import type { Reason } from '../../../protocol/jobs/jobs.ts';

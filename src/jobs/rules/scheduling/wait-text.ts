@@ -1,4 +1,3 @@
-// Tells the user why a job waits in the queue.
 import { reasonsText } from '../../../protocol/jobs/refusal-reasons.ts';
 import { formatSize, namesOf } from '../../../util/index.ts';
 import { shortOfMemory } from '../executor/available-memory.ts';

@@ -25,7 +25,6 @@ export interface CompilerUse {
   readonly options: readonly string[];
 }
 
-/** What a compiler has said of itself in one use. */
 export interface Compiler {
   readonly use: CompilerUse;
   readonly path: string;

@@ -16,7 +16,6 @@ const FILE_WORTH_MS = MS_PER_SECOND;
 const recordSchema = z.object({ owed_files: z.number().min(0).default(FILES_AT_FIRST) });
 type ProofRecord = z.infer<typeof recordSchema>;
 
-/** What is known of one node with one compiler. */
 export class NodeProof {
   readonly #file: HistoryFile<ProofRecord>;
   readonly #owedAtFirst: number;

@@ -11,7 +11,6 @@ import type { SourceFiles } from './source-files.ts';
 
 const MAP_OF_ABSOLUTE_PATHS = /^-f\w+-prefix-map=\//;
 
-/** A compilation with all that another node needs for it. */
 export interface Parcel {
   readonly compilation: Compilation;
   readonly compiler: OwnCompiler;

@@ -1,4 +1,3 @@
-// Finds the tree in which a build tool works, and reads its files.
 import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { textIn, UNREADABLE } from '../../../platform/files/if-there.ts';

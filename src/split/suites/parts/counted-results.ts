@@ -1,4 +1,3 @@
-// The results of a call's parts that count for its verdict.
 import type { RunReport } from '../../../client/types.ts';
 import { type JudgedCase, type Place, placeOf } from '../call-result.ts';
 import { idsOf } from '../planning/pieces.ts';
@@ -13,7 +12,6 @@ export class CountedResults {
   readonly cases: JudgedCase[] = [];
   /** What the adapter's `merge` gets. */
   readonly parts: EndedPart[] = [];
-  /** How many units have a result. */
   units = 0;
   /** The exit code of the first part with a failed test that counts; else 0. */
   exitCode = 0;

@@ -1,4 +1,3 @@
-// Runs the parts of a split call as jobs of one batch.
 import { PassThrough } from 'node:stream';
 import type { BatchApi } from '../../../client/batch/batch-job.ts';
 import { Batch } from '../../../client/batch/batch.ts';

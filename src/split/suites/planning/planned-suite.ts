@@ -17,7 +17,6 @@ import { type SuiteNode, suiteNodesOf } from './suite-nodes.ts';
 
 const NEEDS_SAME_PATHS = 'its results can be merged only from nodes with the same paths';
 
-/** A suite with all that is needed to run it. */
 export interface PlannedSuite {
   readonly suite: Suite;
   readonly plan: Plan;

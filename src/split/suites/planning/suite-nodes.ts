@@ -13,7 +13,6 @@ export const UNKNOWN_SUITE_MS = 60 * MS_PER_SECOND;
 /** A cluster gets one part at once for this much of a suite's time, since each costs a start. */
 const CLUSTER_PART_MS_MIN = 2 * MS_PER_SECOND;
 
-/** A part that has been submitted to a node. */
 export interface Part extends StartedPart {
   readonly pieces: readonly Piece[];
   readonly submittedMs: number;
@@ -21,7 +20,6 @@ export interface Part extends StartedPart {
   reclaimedMs?: number;
 }
 
-/** The times of a part that ran to its end. */
 interface DonePart {
   /** What the plan had expected of its pieces. */
   readonly costMs: number;
@@ -61,7 +59,6 @@ type Member = StatusReport['nodes'][number];
 export const hereFirst = (one: SuiteNode, other: SuiteNode): number =>
   Number(other.isHere) - Number(one.isHere);
 
-/** What decides how a suite uses a cluster. */
 interface SuiteTerms {
   readonly suite: Suite;
   readonly history: CallHistory;

@@ -20,7 +20,6 @@ export interface JunitFile extends WrittenFile {
   readonly cases: readonly TestCase[];
 }
 
-/** One run of the `run` line. */
 interface LineRun {
   readonly ids: readonly string[];
   readonly exitCode: number;

@@ -73,7 +73,6 @@ const packageSchema = z.object({
 });
 type Package = z.infer<typeof packageSchema>;
 
-/** A call of `go test`, with what go has said about it. */
 interface ResolvedCall {
   readonly call: TestRunnerCall;
   readonly typed: GoArguments;

@@ -1,4 +1,3 @@
-// Reads the report that reporter.program.cjs writes of a listing or a run.
 import { stripVTControlCharacters } from 'node:util';
 import { z } from 'zod';
 import { append } from '../../../../util/index.ts';
