@@ -34,7 +34,7 @@ export function closeJob(
   }),
 ): void {
   const { job, streams, client } = active;
-  // This is asked before the job's own pass is noted.
+  // This must be asked before `completeRecord` notes that the job has passed.
   const isUntimed = isFirstComparedBuild(shared, active, result);
   const record = completeRecord(shared, active, draft, result, verdict);
   if (verdict.showsFirstEnding) streams?.sendEndings();
@@ -103,7 +103,8 @@ function completeRecord(
   const lateNotices =
     hasRun && active.client !== null ? takeLateResultNotices(draft.project, shared.store) : [];
   const { compared } = active.spec;
-  // A snapshot lacks what has gathered in the shared tree, so it tells nothing of later runs.
+  // A snapshot lacks the files that earlier jobs have left in the shared tree. So a run in it tells
+  // nothing about later runs.
   const isInSnapshot = compared === true && shared.projects.returns.isInPrivateTree(draft);
   if (!isInSnapshot) for (const lesson of verdict.lessons) learn(shared, active, lesson);
   const markNotices = hasRun && !isInSnapshot ? learnWhetherToStay(shared, active, result) : [];
@@ -121,7 +122,7 @@ function completeRecord(
     ]),
     ...outcomeFieldsOf(shared, active, result, verdict),
     trace: active.stepTimes?.trace(nowMs()),
-    // Nobody is to be reminded of its held changes.
+    // The changes of a compared run are not wanted, so nobody is reminded to apply them.
     ...(compared && { all_applied: compared }),
     ...(isInSnapshot && { in_snapshot: isInSnapshot }),
   };

@@ -113,7 +113,8 @@ export function beginTry(
   attempt.stdoutWait = wait;
 
   if (spec.terminal !== null) return;
-  // A passed line seldom runs twice, so its stdout waits only if two runs would spoil a report or a file.
+  // A line that the node has passed seldom runs twice. So its stdout is held back only if the
+  // output of two runs would spoil a report or a file.
   const isReport = prepared?.checks?.testRun?.namesReportFormat === true;
   if (!isPassedLine || isReport || spec.stdout_is_file === true)
     streams?.holdStdout(STDOUT_WAIT_BYTES_MAX);
@@ -327,7 +328,8 @@ export async function takeBackFirstTry(
     leftInProject.length > 0 && !(await projects.outdateUntilEnd(job, spec, leftInProject));
   if (mayMisleadBuilds) return null;
 
-  // A second try would agree on such a file even if it did not write it.
+  // A file that the first try has left in the project would look the same after the second try,
+  // even if that did not write it.
   const seen = active.attempt?.seen;
   if (seen?.made?.tracked.some((path) => leftInProject.includes(path))) seen.made = undefined;
 

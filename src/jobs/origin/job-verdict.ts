@@ -100,7 +100,7 @@ export function withDoubtsOfJob(
   // No change of such a run is wanted here.
   if (active.spec.compared) return { ...returned, doubts: [] };
   const ofRounds = returned.doubts ?? [];
-  // To a round, the items of a group are one job.
+  // A round can't tell which item of a group has changed a file.
   const isGroup = (active.spec.group?.commands.length ?? 0) > 1;
   const doubts = (isGroup ? amongOtherJobs(ofRounds, true) : ofRounds).map((doubt): Doubt => {
     const mayHaveLostToItem = doubt.kind === 'conflict' && hasItemRunHere(shared, active);
@@ -109,7 +109,7 @@ export function withDoubtsOfJob(
   return { ...returned, doubts };
 }
 
-/** A round can't tell what another item of the batch has written here from an edit. */
+/** If another item of the batch has run here, a round takes what it wrote for an edit by the user. */
 function hasItemRunHere(shared: SharedState, { spec }: ActiveJob): boolean {
   if (!isItemOfBatch(spec)) return false;
   const unfinished = [...shared.jobs.values()].map((job) => recordOfActive(shared, job));

@@ -105,7 +105,10 @@ export class LateEnds {
     if (this.#expected.delete(job)) this.#returns.finished(job);
   }
 
-  /** The start was lost in the gap, so the job's user may run it again without a doubt. */
+  /**
+   * `job.start` was lost with the link, so nothing has run, and the user can safely run the job
+   * again.
+   */
   onNeverStarted({ job, place }: UnresolvedAttempt): void {
     const { store } = this.#shared;
     const record = store.finished.get(job);

@@ -25,8 +25,9 @@ import { isPass, lessonsOfOutput, mayLackSomething, skippedIn } from './test-res
 import { whatBothTriesTeach, whyDoubtStays } from './two-tries.ts';
 
 /**
- * It is asked when an attempt has ended, so that the changes of a failed try can be held, and again
- * when the changes have come home. From then on, only what they show brings a second try.
+ * This is called twice. The first call comes when an attempt has ended, so that the changes of a
+ * failed try can be held. The second comes when the changes are back, and then only what they show
+ * can cause a second try.
  */
 export function verdictOf(end: AttemptEnd, findings: Findings, track: TrackView): Verdict {
   const { round, output } = findings;
@@ -47,7 +48,7 @@ export function verdictOf(end: AttemptEnd, findings: Findings, track: TrackView)
     ? whatBothTriesTeach(end, end.secondTry, findings)
     : whatOnlyTryTeaches(end, findings, track);
   const ofNode = avoidIfCauseLiesThere(end, findings);
-  // A pass would end the avoidance.
+  // If the node is to be avoided, its pass is not noted, since a pass would make it eligible again.
   const taught = ofTries.lessons.filter(({ kind }) => kind !== 'pass' || ofNode.length === 0);
   return {
     ...ofTries,
@@ -171,7 +172,7 @@ export function needsSecondTry(ended: EndedTry): boolean {
 
 /** How many tests a pass has skipped; null unless that is more than this machine is known to skip. */
 function doubtfulSkips(end: AttemptEnd, { output }: Findings, track: TrackView): number | null {
-  // Who lets a command go to another platform accepts that its tests skip themselves there.
+  // A user who lets a command go to another platform accepts that some tests are skipped there.
   const skipped = isPass(end) && !end.isOtherPlatform ? skippedIn(end, output) : null;
   return skipped !== null && skipped > track.skipsHere() ? skipped : null;
 }

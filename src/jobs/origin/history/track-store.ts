@@ -153,8 +153,9 @@ export class TrackStore {
   }
 
   /**
-   * How many tests the line is known to skip here, or else the smallest suite that holds it.
-   * @param node a suite's count covers no part on a node that has skipped more of it
+   * How many tests the line is known to skip here. Without such a count, that of the smallest suite
+   * which contains the line is used.
+   * @param node the suite's count is not used if this node has skipped more tests of the suite
    */
   skipsHere(spec: CommandInFolder, node?: NodeId): number {
     const countsOf = (keys: readonly string[]): number[] =>

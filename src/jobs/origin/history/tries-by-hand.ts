@@ -103,8 +103,9 @@ export class TriesByHand {
   }
 
   /**
-   * A failure is good for one run here. The next may go to its node again, which may have been mended.
-   * @param lockfilesOfRepeat their hash, if `whyHere` has kept the command here
+   * After a failure on another node, only one run is kept here. The next one may go to that node
+   * again, which may have been repaired.
+   * @param lockfilesOfRepeat the hash of the lockfiles, if `whyHere` has kept the command here
    * @returns a notice if a repeat has failed, or if a node is left out or has lost its trust
    */
   onEndedHere(spec: JobSpec, outcome: Outcome, lockfilesOfRepeat?: string): string[] {

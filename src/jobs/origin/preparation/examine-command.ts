@@ -145,8 +145,9 @@ export const mayRunElsewhere = (routing: Routing): boolean =>
   routing.mayLeaveAutomatically || routing.isPlacedByUser;
 
 /**
- * The machine's lists serve only to read the command. Every later step uses the project's lists,
- * which include them, so that what a project binds is bound however a call comes to it.
+ * The machine's class lists serve only to read the command. Every later step uses the project's
+ * lists, which include them. So a command that the project keeps here stays, even if a script calls
+ * it.
  */
 export async function examineCommand(
   { job, spec, environment }: Pick<ExaminedCommand, 'job' | 'spec' | 'environment'>,
@@ -231,7 +232,8 @@ async function decideRouting(
   const mustLeave = await whyItMustLeave(command, context.probe, bareClients);
 
   const canRunHere = mustLeave === undefined;
-  // A command that has found nothing to read here was short for that reason.
+  // If the build or the coverage that a command reads is on another node, its runs here were short
+  // only because they found nothing to read.
   const readsElsewhere = states.some(({ elsewhere }) => elsewhere.length > 0);
   const isTooShort =
     canRunHere &&
@@ -333,7 +335,7 @@ async function lackOfEvidence(
   checks: LineChecks | undefined,
   context: PreparationContext,
 ): Promise<ReasonToStay | null> {
-  // In `make && ./migrate`, the computing of `make` says nothing about the unknown program.
+  // In `make && ./migrate`, a long run of `make` says nothing about the unknown program.
   const sharesLine = evidence.kind === 'none' && hasSeveralWorkers(command);
   const isProvable = checks !== undefined && checks.codes !== 'lost' && !sharesLine;
   const worksLong = isProvable

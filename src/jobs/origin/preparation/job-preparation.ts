@@ -193,7 +193,10 @@ const isCheckThatCompiles = ({ classified, caller, projectLists }: ExaminedComma
   classified.purpose === 'check' &&
   programUseOf('check', caller.calls, projectLists) === 'compiles';
 
-/** A repeat stands for a second try, so it stays only where one could follow. It waits for no slot. */
+/**
+ * An unchanged repeat of a failed check takes the place of a second try. So it stays here only if a
+ * second try could run here, and if a slot is free now.
+ */
 async function whyRepeatStays(
   command: ExaminedCommand,
   placement: PlacementRequest,

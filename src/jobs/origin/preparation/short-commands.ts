@@ -36,8 +36,8 @@ export async function isTooShortToSend(
   const load = ownLoad();
   if (load.slots_free <= 0) return false;
 
-  // An overloaded node passes commands on. It keeps only a build that has never had any work to
-  // speak of.
+  // An overloaded node offloads even short commands. It keeps only a build that has always been
+  // short.
   const longestS = history.longestS(spec.cwd, spec.command);
   const wasAlwaysShort = longestS !== null && longestS < SHORT_COMMAND_S;
   const isIdleBuild = classified.class === 'heavy' && wasAlwaysShort;

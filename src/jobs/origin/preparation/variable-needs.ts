@@ -27,7 +27,7 @@ function kindsThatCount(command: ExaminedCommand): VariableNeeds {
   // A path of this machine is of no use to an engine, or to a node that the user has chosen.
   if (routing.mustLeave !== undefined || routing.isPlacedByUser) return ['bundle', 'secret'];
 
-  // A test that can't run here would not stay, but be refused.
+  // A check that can't run here would be refused, and not kept here, if its variables counted.
   const mayGoWithout = !canRunHere(command) || spec.of_split === true || onlyLints(command);
   return mayGoWithout && onlyChecks(classified) ? ['bundle'] : ['bundle', 'secret', 'setting'];
 }

@@ -22,7 +22,8 @@ export class UnsentFolderNotices {
     const { kind, idleWithoutFolder = [] } = result;
     if (kind !== 'ended' || idleWithoutFolder.length === 0 || spec.sync === null) return [];
 
-    // The names are no part of the key, since another idle node is no news.
+    // The names of the idle nodes are not in the key, so the notice is not repeated for each of
+    // them.
     const remedy = howToSendFolder(spec, homedir());
     const batch = isItemOfBatch(spec) ? spec.batch : undefined;
     const told = batch === undefined ? this.#ofSessions : this.#ofBatches;

@@ -37,12 +37,18 @@ const CHANCE_DEVIATIONS = 2.5;
 const SLOWNESS_MAX = Math.log(50);
 /** From this uncertainty on, a node in use is timed. */
 const DOUBT_VARIANCE = 0.35 ** 2;
-/** A node that is this much slower than it claims is timed again, so that its name can heal. */
+/**
+ * A node that has been this much slower than it claims has a "bad name". It is timed again, since
+ * it may have recovered.
+ */
 const BAD_NAME = Math.log(1.4);
 /** Timing runs may cost this share of the time that commands take, and a node's first one these seconds. */
 const ALLOWANCE_SHARE = 0.06;
 const FIRST_ALLOWANCE_S = 6;
-/** To check a node by a run here may cost more, since that is never slower than without a mesh. */
+/**
+ * A timing run on this node may cost this many times more, since it is never slower than a run
+ * without a mesh.
+ */
 const HERE_FACTOR = 4;
 
 const within = (limit: number, value: number): number => Math.min(limit, Math.max(-limit, value));

@@ -68,7 +68,8 @@ function whyLeftOut(
       ...node,
       name: calledInRoute({ name: node.name, isSelf: node.id === self }),
     }));
-  // Whoever took the hint for a compiled build would be left with an old program here.
+  // No hint is given for a compiled build: whoever followed it would be left with an old program
+  // here.
   const wouldBuildInVain = ({ id, fitsWithAnyOs }: Rejection): boolean =>
     fitsWithAnyOs && (request.workspace?.whyBuildsInVain(id) ?? null) !== null;
   if (leftOut.some(wouldBuildInVain)) return leftOutText(leftOut, null);

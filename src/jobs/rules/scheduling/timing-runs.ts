@@ -35,7 +35,8 @@ export function findTimingRun(
     const isHere = on.node.isSelf;
     const of = isHere ? best : on;
     const isComparable = ofKind.timedOn.some((node) => node !== on.node.id);
-    // A busy node shows its speed less exactly, which does only to check a claim to be faster.
+    // A run on a busy node measures its speed less exactly. That is good enough only for a run
+    // here, if the best node seems to have faster cores.
     const isFit = !isBusy(on) || (isHere && coreSlownessOf(best.node.id).factor < 1);
     const costS = Math.max(COST_S_MIN, on.score.finishS - best.score.finishS);
     const worthS = worthOfTiming(of.node.id, isHere ? 'here' : 'there');
@@ -46,7 +47,8 @@ export function findTimingRun(
 
 function canBeTimed(item: Scored, self: Candidate, expected: Expectation): boolean {
   const { inFlight, isSelf, ownThreads } = item.node;
-  // A doubt lasts until its timing run has ended, so all commands of that time would follow it.
+  // A node's speed stays in doubt until its timing run has ended. Without this check, all commands
+  // of that time would become timing runs.
   const mayBeTimedAlready = inFlight > 0 || (!isSelf && ownThreads > 0);
   return tierOf(item, expected) === 0 && !isSpared(item, self) && !mayBeTimedAlready;
 }

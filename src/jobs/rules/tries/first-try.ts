@@ -54,7 +54,8 @@ export function mayGetSecondTry(
   // despite `--no-return`.
   const needsPrivateTree = sync !== null && (sync.clean || !sync.returns);
   const productsAt = placement.workspace?.productsAt ?? null;
-  // What only checks have left on a node, they make again here.
+  // Products on another node rule out a second try, unless only checks have made them. A check
+  // makes them again here.
   const hasProductsElsewhere = productsAt !== null && productsAt.areOfChecks !== true;
   return placement.mustLeave === undefined && !needsPrivateTree && !hasProductsElsewhere;
 }
