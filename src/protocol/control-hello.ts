@@ -20,11 +20,9 @@ const FROZEN_METHODS: ReadonlySet<unknown> = new Set<ApiMethod>([
 
 export const protocolIn = (hello: NamesProtocol): number => hello.mesh_protocol ?? 0;
 
-/** Whether a request may pass between this process and the one that has sent `hello`. */
 export const mayPass = (method: unknown, hello: NamesProtocol): boolean =>
   protocolIn(hello) === PROTOCOL || FROZEN_METHODS.has(method);
 
-/** The refusal of any other request, as the user of the program reads it. */
 export function otherProtocolError(older: 'daemon' | 'program', daemonVersion: string): MeshError {
   const daemon = `this machine's daemon (version ${daemonVersion})`;
   const text =

@@ -200,7 +200,6 @@ export interface NodeReport extends ReportedLoad, ReportedSpeed {
    * not overdue.
    */
   readonly restarting?: true;
-  /** Present only while it is out of reach with a job of this node. */
   readonly away?: NodeAway;
   readonly draining?: true;
 }
@@ -435,7 +434,6 @@ export interface DiffFile {
   readonly path: string;
   /** `conflict`: the job's version lost, and the patch leads from the winner to it. */
   readonly state: 'applied' | 'held' | 'conflict' | 'undone';
-  /** The change deletes the file. */
   readonly deleted?: true;
   /** In git's format. */
   readonly patch: string;

@@ -219,7 +219,6 @@ export const apiRequestSchema = z.discriminatedUnion('method', [
   request('prune_trees', { removes: z.boolean() }),
   /** Compares the project around `cwd` with its tree on that node, or with all its trees. */
   request('workspaces_check', { cwd: absolutePath, node: typedNode.optional() }),
-  /** Whether `cwd` lies in a project. */
   request('in_project', { cwd: absolutePath }),
   /** Where that node keeps the tree that the commands of the project around `cwd` share. */
   request('tree_root', { cwd: absolutePath, node: nodeIdSchema }),

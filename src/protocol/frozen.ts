@@ -44,6 +44,5 @@ export const FROZEN_SCHEMAS = {
 
 const sharedSchema = z.union([memberMessageSchema, trustMessageSchema, upgradeMessageSchema]);
 
-/** Whether this message may pass between nodes of different protocols. */
 export const isFrozenMessage = (json: string): boolean =>
   sharedSchema.safeParse(parseJson(json)).success;

@@ -9,7 +9,6 @@ export const SUBMITTER_CHARS_MAX = 128;
 export const OUTPUT_GLOBS_MAX = 64;
 export const GLOB_CHARS_MAX = 1024;
 export const INVITE_TTL_MS_MAX = DAY_MS;
-/** The records in one answer. */
 export const JOBS_LISTED_MAX = 500;
 export const LOCKS_MAX = 32;
 /** The entries in each list of a project's `[classes]`. */
@@ -20,6 +19,5 @@ export const LOCK_NAME_TEXT = 'a name of at most 64 letters, digits and _.:/@+-,
 /** A command in no list takes a slot once it keeps this machine busy for so many seconds. */
 export const LONG_WORK_S = 5;
 
-/** Limits for the locales that a node lists. */
 export const LOCALES_MAX = 2048;
 export const LOCALE_CHARS_MAX = 64;

@@ -176,7 +176,6 @@ export const fromRunnerSchema = z.discriminatedUnion('t', [
    * The process tree is gone, and all output is in the log. Repeated until `runner.acknowledge`.
    */
   attemptMessage('runner.ended', runResultSchema.shape),
-  /** The runner ignored an order that it does not understand. */
   z.object({
     t: z.literal('runner.refused'),
     order: z.string().max(ORDER_CHARS_MAX),

@@ -38,7 +38,6 @@ export const SLEPT_MS = 10 * MS_PER_SECOND;
 /** The answer to a job waits this long for an executor that went away with the job's changes. */
 export const CHANGES_WAIT_MS = 30 * MS_PER_SECOND;
 
-/** The interval at which an executor reports progress while a project's files are being sent. */
 export const SYNC_PROGRESS_MS = 2.5 * MS_PER_SECOND;
 /**
  * An origin gives up a transfer after this long without a message, which is 24 missed reports of

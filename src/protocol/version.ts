@@ -1,5 +1,3 @@
-// The version of the protocol between nodes, and how two nodes tell each other theirs.
-
 /**
  * Version of the messages within one MESHWORK_HOME. It stays at 1: a runner outlives its daemon,
  * and would be ended with its jobs if the number rose.

@@ -14,7 +14,6 @@ export function setCommandHome(folder: string | null): void {
   commandHome = folder;
 }
 
-/** Returns what `setCommandHome` has set, so that it can be passed on to another thread. */
 export const getCommandHome = (): string | null => commandHome;
 
 export const cliCommand = (words: string): string =>

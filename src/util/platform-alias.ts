@@ -1,4 +1,3 @@
-// The names that users may type for operating systems and architectures.
 export const OS_ALIASES = {
   linux: 'linux',
   darwin: 'darwin',

@@ -2,7 +2,6 @@
 declare const BUILD_VERSION: string | undefined;
 declare const BUILD_COMMIT: string | undefined;
 
-/** The product's version, from package.json. */
 export const VERSION = typeof BUILD_VERSION === 'string' ? BUILD_VERSION : '0.0.0';
 export const COMMIT = typeof BUILD_COMMIT === 'string' ? BUILD_COMMIT : 'unknown';
 /** Tells this program from other releases, and from other commits of one version. */

@@ -1,4 +1,3 @@
-// What an origin asks about the containers of one of its attempts, and what the executor tells.
 import { z } from 'zod';
 import { projectKeySchema } from '../sync/tree-session.ts';
 import { PORTS_MAX, portSchema } from './job-spec.ts';

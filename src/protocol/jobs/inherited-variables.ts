@@ -1,5 +1,3 @@
-// Which of the submitter's variables every job inherits, and how exported bash functions and make's
-// flags are treated.
 import { variableNames } from '../../util/index.ts';
 
 type Variables = Readonly<Record<string, string | undefined>>;
@@ -18,7 +16,6 @@ export function inheritedVariables(from: Variables): Record<string, string> {
   return env;
 }
 
-/** Why `--env` can't pass on a variable of this name; null if it can. */
 export function variableNameFault(name: string): string | null {
   if (!VARIABLE_NAME.test(name)) return `"${name}" is not a variable name`;
   return name.startsWith('MESHWORK_')
@@ -82,7 +79,6 @@ const MAKE_VARIABLES = ['MAKEFLAGS', 'MFLAGS', 'GNUMAKEFLAGS', 'CARGO_MAKEFLAGS'
 const JOB_SERVER = /(?:^| )--jobserver-(?:auth|fds|style)=(?:\\.|[^ ])*/g;
 const JOBS_FLAG_WITHOUT_NUMBER = /(?<=^| )-j(?= [^\d]|$)/;
 
-/** The descriptors of the pipe that a calling make has named as its job server. */
 export const jobServerDescriptors = (variables: Variables): number[] =>
   MAKE_VARIABLES.flatMap(
     (name) => /--jobserver-\w+=(\d+),(\d+)/.exec(variables[name] ?? '')?.slice(1) ?? [],

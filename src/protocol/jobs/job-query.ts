@@ -116,7 +116,6 @@ export type ReadQuestion = Extract<JobQuestion, { kind: 'read' }>;
 export type SteerQuestion = Extract<JobQuestion, { kind: 'steer' }>;
 export type WatchQuestion = Extract<JobQuestion, { kind: 'watch' }>;
 export type DrainQuestion = Extract<JobQuestion, { kind: 'drain' | 'stranded' }>;
-/** Questions that are answered with records alone. */
 export type PlainQuestion = Exclude<
   JobQuestion,
   | DrainQuestion

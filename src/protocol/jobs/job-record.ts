@@ -1,4 +1,3 @@
-// The schema of a job's record: what nodes store and report about a job.
 import { z } from 'zod';
 import {
   type ResultField,

@@ -1,4 +1,3 @@
-// The schemas that describe a job: its command, requirements, environment and sync options.
 import { z } from 'zod';
 import { GROUP_ITEMS_MAX, ITEM_MS_MAX } from './groups.ts';
 import { isJobId, PORT_MAX } from '../../util/index.ts';
@@ -68,7 +67,6 @@ export type Group = z.infer<typeof groupSchema>;
 /** If a job has a group, its own command only describes the items, and is not run. */
 export const groupField = { group: groupSchema.optional() };
 
-/** Strict requirements for a node. */
 export const requirementsSchema = z.object({
   /** `any` allows all. Automatic routing reads null as the origin's system. */
   os: z.enum([...OS_NAMES, 'any']).nullable(),
@@ -138,7 +136,6 @@ export const identitySchema = z.object({
   email: identityText.optional(),
 });
 
-/** How many ports of one job are open in each direction. */
 export const PORTS_MAX = 32;
 export const portSchema = z.int().min(1).max(PORT_MAX);
 
@@ -355,7 +352,6 @@ export const jobSpecSchema = z.object({
 });
 export type JobSpec = z.infer<typeof jobSpecSchema>;
 
-/** Whether the job goes on without its client. */
 export const runsInBackground = (spec: Pick<JobSpec, 'durable'>): boolean => spec.durable;
 
 /** Whether the job is one of those of a `map`, a `parallel_execute` or a split run. */

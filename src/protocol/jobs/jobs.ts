@@ -20,7 +20,6 @@ import { STREAM_ID_MAX } from '../streams/stream-frame.ts';
 import { STREAM_CREDIT_BYTES_MAX } from '../streams/stream-mux.ts';
 
 export const ATTEMPTS_MAX = 16;
-/** How many jobs a node runs without a slot. Further ones take a slot, or wait. */
 export const SLOTLESS_MAX = 64;
 export const REASONS_MAX = 32;
 export const REASON_CHARS_MAX = 500;
@@ -33,7 +32,6 @@ export const leaseIdSchema = z.string().refine(isLeaseId, 'is not a lease id');
 /** The jobs in which a job's parent is nested, the nearest first. The job shares their locks. */
 export const ancestorsField = { ancestors: z.array(jobIdSchema).max(NESTING_MAX).optional() };
 export const attemptShape = { job: jobIdSchema, attempt: z.int().min(1).max(ATTEMPTS_MAX) };
-/** The schema of a message of type `t` about one attempt, with these further fields. */
 export const attemptMessage = <T extends string, Shape extends z.ZodRawShape>(t: T, shape: Shape) =>
   z.object({ t: z.literal(t), ...attemptShape, ...shape });
 /** Names a stream on the socket that belongs to the message (stream-frame.ts). */
@@ -193,9 +191,6 @@ export const attemptResultSchema = runResultSchema.extend({
 export const VARIABLE_CHARS_MAX = 255;
 export const LOGIN_NAMES_MAX = 1024;
 
-/**
- * Limits for the settings of tools in a reservation: their files, and the words and keys of each.
- */
 export const SETTINGS_MAX = 64;
 export const SETTING_CHARS_MAX = 128;
 const settingText = z.string().max(SETTING_CHARS_MAX);

@@ -78,7 +78,6 @@ const failedTrySchema = z.strictObject({
 });
 export type FailedTry = z.infer<typeof failedTrySchema>;
 
-/** The schema of an entry of kind `e` about one attempt, with these further fields. */
 const ofAttempt = <E extends string, Shape extends z.ZodRawShape>(e: E, shape: Shape) =>
   z.strictObject({ e: z.literal(e), ...attemptShape, ...shape });
 
@@ -134,7 +133,6 @@ export const originEntrySchema = z.discriminatedUnion('e', [
     stderr_before: count,
   }),
   z.strictObject({ e: z.literal('cancel'), job: jobIdSchema }),
-  /** The job went to the background. */
   z.strictObject({
     e: z.literal('detached'),
     job: jobIdSchema,
@@ -193,7 +191,6 @@ export const attemptEntrySchema = z.discriminatedUnion('e', [
     unrecorded: z.boolean().optional(),
     at_ms,
   }),
-  /** The attempt went to the background. */
   ofAttempt('detached', {}),
   // `changes` is not used. It is written as null, since 2.0.0 needs it after a failed upgrade.
   ofAttempt('ended', { ...attemptResultSchema.shape, changes: z.unknown(), at_ms }),

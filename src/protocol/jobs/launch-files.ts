@@ -1,4 +1,3 @@
-// Names that the daemon and the runner share for commands that a cluster's launcher starts.
 /**
  * The files in the folder of a launch: the script that becomes the command, and srun's own
  * messages.

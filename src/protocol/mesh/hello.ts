@@ -1,4 +1,3 @@
-// The handshake of a link between two nodes: WebSocket subprotocols, headers and the first message.
 import { z } from 'zod';
 import {
   err,

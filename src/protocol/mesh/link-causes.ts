@@ -10,7 +10,6 @@ export interface OwnAddress {
   readonly isVirtual: boolean;
 }
 
-/** What a node knows of its own place in the network. */
 export interface OwnNetwork {
   readonly os: string;
   /** The path of the daemon's Node.js, after which macOS names its permissions. */

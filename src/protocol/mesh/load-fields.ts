@@ -14,7 +14,6 @@ interface LoadField {
    */
   readonly reported?: true;
   readonly column?: string;
-  /** It may be absent. */
   readonly optional?: true;
 }
 

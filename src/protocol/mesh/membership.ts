@@ -70,7 +70,6 @@ const recordItemSchema = z.object({
 });
 export type RecordItem = z.infer<typeof recordItemSchema>;
 
-/** How many of the members that it misses a node asks the others about. */
 export const MISSING_MAX = 16;
 
 /**

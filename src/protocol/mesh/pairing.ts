@@ -1,4 +1,3 @@
-// The invitation token, and the messages by which a new node joins a mesh with it.
 import { z } from 'zod';
 import {
   type InviteId,

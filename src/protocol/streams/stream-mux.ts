@@ -57,7 +57,6 @@ interface IncomingHandlers {
   readonly onAbort: () => void;
 }
 
-/** What the two ends of a stream have in common: either may end it early. */
 abstract class StreamEnd<Handlers extends { readonly onAbort?: () => void }> {
   readonly id: number;
   /** How many more bytes the sender may send. */

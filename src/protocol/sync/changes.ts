@@ -1,4 +1,3 @@
-// The schemas for what a job changed in its project, as results and messages report it.
 import { z } from 'zod';
 import { firstThatFit, summedCounts } from '../../util/index.ts';
 
@@ -23,7 +22,6 @@ const paths = z.array(shownPath).max(CHANGES_SHOWN_MAX);
 export const leftThereSchema = z.object({ path: shownPath, files: count, bytes: count });
 export type LeftThere = z.infer<typeof leftThereSchema>;
 
-/** How many entries were cut from each list of changes. */
 const moreSchema = z.object({
   returned: count,
   deleted: count,

@@ -1,4 +1,3 @@
-// What `meshwork workspaces check` asks of a tree, and what it reports to the user.
 import { z } from 'zod';
 import type { NodeId } from '../../util/index.ts';
 import { contentHashSchema, type ExclusionReason } from './file-entry.ts';
@@ -24,7 +23,6 @@ export const diskStateSchema = z.discriminatedUnion('kind', [
   z.object({ kind: z.literal('special') }),
   z.object({ kind: z.literal('unreadable') }),
 ]);
-/** What a fresh walk found at one path. */
 export type DiskState = Readonly<z.infer<typeof diskStateSchema>>;
 
 /** What a tree's record says of a folder of dependencies, held against the lockfiles there now. */
@@ -75,11 +73,9 @@ export interface ReportedDifference {
 }
 
 export interface TreeCheck {
-  /** How many files were found with the same content on both sides. */
   readonly files_alike: number;
   /** Those without a reason come first. */
   readonly differences: readonly ReportedDifference[];
-  /** How many further differences are not listed. */
   readonly more: number;
   /** How many differences have no reason, whether they are listed or not. */
   readonly unexplained: number;

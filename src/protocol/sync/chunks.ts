@@ -1,5 +1,3 @@
-// The pieces in which the contents of large files travel and are stored.
-
 export const CHUNKS_PER_FILE_MAX = 262_144;
 /** Larger files are cut into chunks by their content. */
 export const WHOLE_FILE_BYTES_MAX = 2 * 1024 * 1024;

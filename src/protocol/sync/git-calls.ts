@@ -1,5 +1,3 @@
-// The calls by which an origin reads and updates the git repositories of a tree on an executor, and
-// their answers.
 import { z } from 'zod';
 import { TREE_PATH_BYTES_MAX } from './file-limits.ts';
 import { filePathProblem } from './tree-path.ts';

@@ -1,4 +1,3 @@
-// What a split run and its daemon tell each other about the files that the parts of a suite write.
 import { z } from 'zod';
 import { jobIdSchema } from '../jobs/jobs.ts';
 

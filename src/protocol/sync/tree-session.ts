@@ -157,7 +157,6 @@ const treeRequestSchema = z.object({
   /** The job's variables, for preparation, which runs before `job.start`. */
   env: envSchema,
   umask: z.int().min(0).max(0o777),
-  /** False with `--no-return`: the job's changes do not come back. */
   returns: z.boolean(),
 });
 export type TreeRequest = z.infer<typeof treeRequestSchema>;
@@ -290,7 +289,6 @@ export const treeMessageSchema = z.discriminatedUnion('t', [
     /** With `needs_prepare`: what was installed there is not what the origin has. */
     differs: z.boolean().optional(),
   }),
-  /** Origin → executor: the session is no longer needed. */
   attemptMessage('ws.close', {}),
   /** Origin → executor: these work trees are gone, so their spare trees can be deleted. */
   z.object({

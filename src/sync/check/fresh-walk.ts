@@ -36,7 +36,6 @@ export type Found = { readonly path: string } & (
   | { readonly kind: 'unreadable' }
 );
 
-/** What a walk has found, and could read. */
 export type FoundPath = Extract<Found, { readonly stat: Stats }>;
 
 /** `skip` keeps the walk out of the folder that was found, and `stop` ends the walk. */

@@ -127,7 +127,6 @@ async function accountOfRepository(
   };
 }
 
-/** The keys of the index entries that `git add -N` has made. */
 function onlyIntendedIn(state: GitState): Set<string> {
   const keys = new Set<string>();
   for (const [key, value] of state)

@@ -1,4 +1,3 @@
-// Gives the files that a round places their owner, mode and time.
 import { fchmodSync, fstatSync, futimesSync, type Stats, statSync } from 'node:fs';
 import { AHEAD_WAIT_MS_MAX } from '../../platform/files/disk-clock.ts';
 import { ifThere } from '../../platform/files/if-there.ts';

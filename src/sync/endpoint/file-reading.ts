@@ -1,4 +1,3 @@
-// Reads the files of an endpoint: in pieces, in chunks, and also if a job has made them unreadable.
 import { fstatSync, lstatSync, type Stats } from 'node:fs';
 import { closing, readAt } from '../../platform/files/descriptors.ts';
 import { ifThere, NO_ACCESS } from '../../platform/files/if-there.ts';
@@ -25,7 +24,6 @@ export interface OpenFile {
 }
 export type FileOpener = (path: string) => OpenFile | null;
 
-/** Whether nobody has written to the file since it was opened. */
 export function isUnchanged({ fd, stat }: OpenFile): boolean {
   const now = fstatSync(fd);
   return now.size === stat.size && now.mtimeMs === stat.mtimeMs && now.ctimeMs === stat.ctimeMs;

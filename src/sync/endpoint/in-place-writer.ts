@@ -43,7 +43,6 @@ interface WriteHooks {
   afterWrite(fd: number): void;
 }
 
-/** The descriptors of the file that changes, and of the two staged files of its journal entry. */
 interface OpenFiles {
   readonly file: number;
   readonly fresh: number;
@@ -220,7 +219,6 @@ function blockOffsetsIn(start: number, end: number): number[] {
   return offsets;
 }
 
-/** Calls `use` with a function that opens files, and closes them all afterwards. */
 function withOpen<T>(
   use: (open: (path: string | Buffer, flags: string | number) => number) => T,
 ): T {

@@ -103,7 +103,6 @@ function uvRecordForTree(root: string, { text, source, times }: UvRecord): strin
     .replace(`"src":${madeAtOrigin}`, `"src":${made}`);
 }
 
-/** Writes the records of uv, and those of pnpm, as they must be in the tree at `root`. */
 export async function writeUvRecords(
   root: string,
   endpoint: FolderEndpoint,

@@ -93,7 +93,6 @@ interface PlacerOptions extends AttributeOptions {
   readonly replacedFiles: ReplacedFiles;
   readonly receipts: Receipts;
   readonly inPlaceWriter: InPlaceWriter;
-  /** The path of a staged file of that name, or of a new one. */
   readonly stagedPath: (name?: string) => string;
   /** The inode numbers of files whose other names all lie in dependencies that no scan lists. */
   readonly linkedToInstalls: ReadonlySet<number>;
@@ -313,7 +312,6 @@ export class Placer {
     return this.#replaceBy(stagedFile, dest, entry, bytes, OWN_CONTENT);
   }
 
-  /** The staged file that a placing names as its content, or else the path for a new one. */
   #stagedFileFor(content: Placing['content']): string {
     return this.#options.stagedPath(typeof content === 'string' ? content : undefined);
   }
@@ -383,7 +381,6 @@ export class Placer {
     return otherNames === 'store';
   }
 
-  /** Completes a staged file, which is made from `bytes` if there are any, and moves it in. */
   #replaceBy(
     stagedFile: string,
     dest: Destination,
@@ -557,7 +554,6 @@ export class Placer {
     return isUnchanged && (owner === null || now.uid === owner.uid);
   }
 
-  /** Writes the content, if any, and sets the file's owner, permissions and time. */
   #completeAndClose(
     fd: number,
     dest: Destination,

@@ -57,7 +57,6 @@ function beginReceipt(fd: number, count: number): boolean {
 }
 
 export class Receipts {
-  /** Which placing of the call is being made. */
   #index = 0;
   /** The results of the placings just before that one, which the file does not have yet. */
   #unwritten = '';
@@ -91,7 +90,6 @@ export class Receipts {
     }
   }
 
-  /** Marks the placing that is being made. */
   mark(state: keyof typeof RECEIPT): void {
     this.#write(RECEIPT[state]);
   }

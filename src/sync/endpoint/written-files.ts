@@ -23,7 +23,6 @@ interface Visit {
   readonly isMoved: boolean;
 }
 
-/** How far the search at and below one path has come. */
 interface Search {
   /**
    * New files lie in folders that have changed, so those are entered first, in case the visits run

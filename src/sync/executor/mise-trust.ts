@@ -19,7 +19,6 @@ const GLOBAL_SETTINGS = '/.config/mise/config.toml';
 
 export type MiseTrust = (env: Variables) => Variables;
 
-/** Returns a function that adds a project's root to the paths that mise trusts. */
 export async function miseTrustOf(root: string): Promise<MiseTrust> {
   const hasSettingsAbove = await hasMiseSettingsAbove(root);
   return (env) => {

@@ -44,7 +44,6 @@ export class NoteKeeper {
     return begun?.tree === this.#openedTree.tree ? begun : null;
   }
 
-  /** What the step has left when it last succeeded. */
   entryOf(step: PrepareStep): NoteEntry | undefined {
     return entryOf(this.#note, step);
   }

@@ -63,7 +63,6 @@ type Notices = readonly string[];
 interface EarlierRun {
   /** The step's stamp now. */
   readonly stamp: string;
-  /** What the step left when it last succeeded. */
   readonly noted: NoteEntry | undefined;
   /** The step has run with this stamp, and its result is outdated all the same. */
   readonly wasMadeWithStamp: boolean;
@@ -156,7 +155,6 @@ export class Preparation {
     return survivors > 0;
   }
 
-  /** Runs a step or copies what it would make, unless nothing has changed since the last time. */
   async #installStep(step: PrepareStep, wasCutOff: boolean): Prepared<Notices> {
     const { files, probe } = this.#node;
     const { wish, openedTree, place, env, signal } = this.#command;
@@ -248,7 +246,6 @@ export class Preparation {
     return err({ ...outcome.error, message: `${outcome.error.message}\n${notice}` });
   }
 
-  /** Copies what a step would make from another tree, or else runs it. */
   async #make(
     step: PrepareStep,
     { stamp, noted, wasMadeWithStamp, wasCutOff }: EarlierRun,

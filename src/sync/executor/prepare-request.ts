@@ -1,4 +1,3 @@
-// What the installer is given, and hands on to each part of a preparation.
 import type { ThisNode } from '../../mesh/index.ts';
 import type { NodeProbe } from '../../platform/machine/system-probe.ts';
 import type { PrepareStep, TreeRequest } from '../../protocol/sync/tree-session.ts';
@@ -47,6 +46,5 @@ export interface PrepareRequest {
 }
 
 export interface WaitingCommand extends PrepareRequest {
-  /** The variables with which the command's install steps run. */
   readonly env: Variables;
 }

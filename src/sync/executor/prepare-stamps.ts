@@ -22,7 +22,6 @@ import {
 export const NOTE = 'prepare';
 export const ENTRIES_MAX = 64;
 
-/** The state that a step left when it last succeeded. */
 const entrySchema = z.strictObject({
   key: z.string().max(64),
   /** A hash of the step's inputs, from `stampOf`. */
@@ -80,7 +79,6 @@ export const packagesHash = (packages: readonly InstalledPackage[]): string =>
   );
 
 interface StampContext {
-  /** The project's root, as commands see it. */
   readonly root: string;
   /** The PATH in which the step finds its tools. */
   readonly path: string;

@@ -1,4 +1,3 @@
-// The words in which notices and refusals tell of install steps.
 import { join } from 'node:path';
 import type { PrepareStep } from '../../protocol/sync/tree-session.ts';
 import { formatDuration, namesOf, shortened, textOfBytes } from '../../util/index.ts';

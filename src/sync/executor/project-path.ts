@@ -25,7 +25,6 @@ import type { Command } from '../../protocol/jobs/job-spec.ts';
 import { parseTreePath } from '../../protocol/sync/tree-path.ts';
 import type { TreeRequest, ViewNeeds } from '../../protocol/sync/tree-session.ts';
 
-/** How a command sees the project that it works on. */
 export interface ProjectPlace {
   readonly root: string;
   readonly cwd: string;
@@ -57,7 +56,6 @@ export interface ProjectPlace {
   release(): void;
 }
 
-/** The part of an origin's request that says where the project lies at the origin. */
 export interface PlaceRequest extends Pick<TreeRequest, 'root' | 'folder' | 'parts'> {
   readonly typed?: string | undefined;
   readonly home?: string | undefined;

@@ -19,14 +19,12 @@ interface RunningNode extends Omit<DependencyInstallerOptions, 'runner'> {
   readonly running: Set<string>;
 }
 
-/** For a line that is to run otherwise than an install. */
 interface LineTerms {
   readonly variables?: Readonly<Record<string, string>>;
   readonly limitS?: number;
 }
 
 export class StepJobs {
-  /** Whether any line has been started. */
   hasRun = false;
   readonly #node: RunningNode;
   readonly #command: WaitingCommand;

@@ -1,4 +1,3 @@
-// The packages that install steps have left in a tree, and how they compare with the origin's.
 import type { InstalledPackage, PrepareStep } from '../../protocol/sync/tree-session.ts';
 import { err, ok, type Result } from '../../util/index.ts';
 import { differencesOf, differencesText, isIdentical } from '../rules/package-differences.ts';

@@ -68,7 +68,6 @@ export interface SessionNote {
   readonly asked: PlaceRequest | null;
 }
 
-/** A tree that is kept for one attempt. */
 export interface LeasedTree {
   readonly openedTree: OpenedTree;
   place: ProjectPlace | null;
@@ -301,7 +300,6 @@ export class TreeSession {
     return ok({ leased, earlyPlace, asked, viewBlocker });
   }
 
-  /** Shows the project where the command is to see it, and installs its dependencies. */
   async #prepareForCommand({
     leased,
     earlyPlace,

@@ -62,10 +62,6 @@ export type AttemptTrees = Pick<
   | 'restore'
 >;
 
-/**
- * Manages the trees of other nodes' projects: gets them ready, keeps them for attempts, and serves
- * their origins.
- */
 export class TreeSessions {
   readonly #options: TreeSessionsOptions;
   readonly #sessions = new Map<string, TreeSession>();
@@ -76,7 +72,6 @@ export class TreeSessions {
   readonly #inUse = new Map<string, LeasedTree | null>();
   /** For each origin, the streams that carry its calls. */
   readonly #channels = new Map<NodeId, ServedChannel>();
-  /** The origins for which a tree is being scanned ahead of a command. */
   readonly #scanningEarly = new Set<NodeId>();
 
   constructor(options: TreeSessionsOptions) {
@@ -291,7 +286,6 @@ export class TreeSessions {
     }
   }
 
-  /** Serves a new session until its tree is ready, or refuses it. */
   async #open(from: NodeId, wish: SessionRequest, link: TreeLink): Promise<void> {
     const refusal = this.#refusalOf(from, wish);
     if (refusal !== null) return this.#refuse(wish, link, refusal);

@@ -21,7 +21,6 @@ import { entriesIn, pathIn } from './tree-folders.ts';
  */
 export class Remover {
   readonly #trash: string;
-  /** What moves to the trash is named by a number. */
   #nextNumber = 0;
 
   /** @param trash private to this process, on the same file system */

@@ -17,7 +17,6 @@ const areZeros = (bytes: Uint8Array, start: number, end: number): boolean =>
   bytes[end - 1] === 0 &&
   ZEROS.compare(bytes, start, end, 0, end - start) === 0;
 
-/** How many of the bytes lie in whole blocks of zeros. */
 export function zeroBytesIn(bytes: Uint8Array): number {
   let zeros = 0;
   for (let end = BLOCK_BYTES; end <= bytes.length; end += BLOCK_BYTES)

@@ -16,7 +16,6 @@ export class TimeSlice {
     return performance.now() - this.#sinceMs > SLICE_MS;
   }
 
-  /** Lets other operations run, and begins a new slice. */
   async pause(): Promise<void> {
     await new Promise((resolve) => setImmediate(resolve));
     this.#sinceMs = performance.now();

@@ -2,7 +2,6 @@ import { isUtf8 } from 'node:buffer';
 import { structuredPatch } from 'diff';
 import { KIB } from '../../util/index.ts';
 
-/** One side of a change. */
 export type Version =
   | {
       readonly kind: 'file';

@@ -1,4 +1,3 @@
-// Reads git's index, the file that lists what is tracked and staged.
 import { hash } from 'node:crypto';
 import { chownSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -33,7 +32,6 @@ const WRITE_PLAIN_INDEX = [
   '2',
 ];
 
-/** Where an entry and its fields lie among the bytes of the index. */
 interface Entry {
   readonly at: number;
   readonly flagsAt: number;

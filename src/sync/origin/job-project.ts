@@ -1,4 +1,3 @@
-// What the origin knows of one job's project, and what follows from that alone.
 import { join, relative, resolve } from 'node:path';
 import {
   bytesOfText,
@@ -46,7 +45,6 @@ export interface JobProject extends Scanned {
   readonly project: Project;
   /** The job's directory relative to the root, one character per byte. */
   readonly folder: string;
-  /** The words of the command, parsed. */
   readonly typed: TypedCommands;
   /** The programs that the command starts, also by way of scripts and recipes. */
   readonly calls: readonly ProgramCall[];
@@ -91,7 +89,6 @@ export interface JobProject extends Scanned {
    * built for them.
    */
   readonly toolVersions: Map<string, string>;
-  /** This is set if the job is an item of a batch. */
   readonly item: Demand['item'];
   readonly scan: ScanRequest;
   /** The nodes that had a tree at the scan. The survey lists their costs in the same order. */

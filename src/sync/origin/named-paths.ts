@@ -119,7 +119,6 @@ export function withheldFrom(
 interface PathsInWords {
   /** Every path below the root that a word of the command may name. */
   readonly touched: readonly TreePath[];
-  /** Those that the command deletes. */
   readonly removals: readonly { readonly path: TreePath; readonly isRecursive: boolean }[];
 }
 

@@ -82,7 +82,6 @@ const fileSchema = z.array(factsSchema).max(PROJECTS_MAX);
 export const nodesWithTreeOf = ({ warm }: RegisteredProject): NodeId[] =>
   warm.map(({ node }) => node);
 
-/** Remembers facts about this node's projects in `MESHWORK_HOME/workspaces/projects.json`. */
 export class ProjectRegistry {
   readonly #path: string;
   readonly #log: Logger;
@@ -186,7 +185,6 @@ export class ProjectRegistry {
     return this.#projects.get(key)?.place === OF_CHECKS;
   }
 
-  /** The products, relative to the root, whose newest version is on that node. */
   productsOn(project: ProjectRef, node: NodeId): readonly string[] {
     const at = this.productsAt(project);
     return at?.node === node ? at.paths : [];

@@ -94,7 +94,6 @@ export interface ProjectServiceOptions extends ThisNode {
   readonly files: Pick<ProjectFiles, 'findProject' | 'survey'> & Pick<ExecutorFiles, 'readInstall'>;
   readonly registry: ProjectRegistry;
   readonly secrets: SecretDecisions;
-  /** Describes a node that can receive installed dependencies as files; null for any other node. */
   readonly receiverOf: (node: NodeId) => Receiver | null;
 }
 

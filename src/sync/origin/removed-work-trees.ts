@@ -129,7 +129,6 @@ function isNewsTo(node: NodeId, { workTree, fate }: Report, registry: ProjectReg
   return fate === 'removed' || !wasToldMissing || nodesWithTreeOf(workTree).includes(node);
 }
 
-/** @returns whether the report was sent */
 function tell(
   node: NodeId,
   report: Report,

@@ -201,7 +201,6 @@ export class RoundQueue {
     return due;
   }
 
-  /** How many jobs of the project have not started in a tree, and how many run in one. */
   #jobCounts(project: Project): { readonly waiting: number; readonly running: number } {
     const { jobs, projects } = this.#options;
     // A partly returned job stays among `jobs` long after it has finished.
@@ -313,7 +312,6 @@ export class RoundQueue {
       this.#reusable.set(tree, { ...last, beganMs });
   }
 
-  /** The link's channel for rounds. It is opened now if there is none, or if it has closed. */
   openChannel(link: TreeLink): TreeChannel {
     const existing = this.#channels.get(link.mux);
     const channel = existing === undefined || existing.isClosed ? new TreeChannel(link) : existing;

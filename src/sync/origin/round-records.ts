@@ -134,7 +134,6 @@ export class RoundRecords {
     return isNew ? [notice] : [];
   }
 
-  /** Adds the changes and notices to each job, and advances the stage of those that have ended. */
   #updateJobs(round: FinishedRound): void {
     const { jobs, projects } = this.#options;
     const { terms, outcome } = round;
@@ -234,7 +233,6 @@ function pauseNoticesForResults(round: FinishedRound): string[] {
   return round.jobs.every(({ notices }) => notices.includes(notice)) ? [] : [notice];
 }
 
-/** What a round adds to the results of its jobs. */
 interface News {
   readonly changes: Changes;
   readonly notices: readonly string[];

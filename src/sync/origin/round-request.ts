@@ -39,9 +39,7 @@ type RoundReason =
   /** A batch's second copy of a slow job was stopped, and its changes are not wanted. */
   | 'discard';
 
-/** A request for a round with a tree. All requests that wait for the same tree share one round. */
 export interface Demand {
-  /** Which tree it is, and the options for rounds with it. */
   readonly terms: TreeTerms;
   readonly why: RoundReason;
   /** Set if a job starts in the tree after this round. */
@@ -69,7 +67,6 @@ export interface Demand {
   readonly pace?: (answering: Promise<Uint8Array>) => Promise<Uint8Array>;
 }
 
-/** A round that is about to run. */
 export interface DueRound {
   /** The terms of the last job that is about to start, or else of the last demand. */
   readonly terms: TreeTerms;

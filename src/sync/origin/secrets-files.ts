@@ -1,4 +1,3 @@
-// Reads and writes the files in MESHWORK_HOME that hold the user's decisions about secrets.
 import type { z } from 'zod';
 import { MeshError, messageOf } from '../../util/index.ts';
 import { fileFault } from '../../platform/files/file-fault.ts';

@@ -1,4 +1,3 @@
-// What the origin remembers of each job that it has started in a tree, also across restarts.
 import { mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import {
@@ -33,7 +32,6 @@ type TreeJobStage =
  * It is stored whole, so a field that gets a new name must keep its old one in `StoredJob`.
  */
 export interface TreeJob extends AttemptKey, Omit<RoundJob, 'stage'> {
-  /** Which tree the job runs in, and the options that it sets for rounds. */
   readonly terms: TreeTerms;
   readonly stage: TreeJobStage;
   /** The job only follows containers. */
@@ -66,7 +64,6 @@ export interface TreeJob extends AttemptKey, Omit<RoundJob, 'stage'> {
   readonly olderPrograms?: RoundOutcome['olderPrograms'];
 }
 
-/** A job in the spelling of its file. */
 interface StoredJob extends Omit<TreeJob, 'stage' | 'whyInterrupted'> {
   readonly stage: keyof typeof STAGE_BY_STORED_NAME;
   readonly whyCut: string | null;

@@ -1,4 +1,3 @@
-// Checks the globs of `--include`, `--exclude` and `--out`, and relates them to the project's root.
 import { posix } from 'node:path';
 import { holdsPath, literalGlob, nothingRun } from '../../util/index.ts';
 import type { SyncSpec } from '../../protocol/jobs/job-spec.ts';

@@ -34,7 +34,6 @@ export type CommandFacts = ClassifiedCommand &
   > & {
     /** The folders of these calls are absolute paths. */
     readonly calls?: readonly ProgramCall[];
-    /** The submitter's environment. */
     readonly env?: Variables;
     readonly mayMakeBundle?: boolean;
     /** It makes no product that a missing secret would spoil unseen. */

@@ -1,4 +1,3 @@
-// Detects a command that names paths of its project which no round syncs.
 import { join, relative, resolve, sep } from 'node:path';
 import { holdsPath, textOfBytes } from '../../util/index.ts';
 import type { NamedFile } from '../../commands/rules/line-needs.ts';
@@ -10,7 +9,6 @@ import { fromOwnFolder, rootsOf } from './joined-folders.ts';
 interface UnsyncedQuery {
   readonly project: Project;
   readonly survey: Pick<Survey, 'home' | 'workTrees'>;
-  /** The job's directory relative to the root, one character per byte. */
   readonly folder: string;
   readonly files: readonly NamedFile[];
 }

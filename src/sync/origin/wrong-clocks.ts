@@ -4,7 +4,6 @@ import { RECHECK_MS } from './installs/installs.ts';
 import type { JobProject } from './job-project.ts';
 import { PROJECTS_MAX } from './project-registry.ts';
 
-/** The nodes that a project avoids for a while, since their clocks keep its ignored files away. */
 export class WrongClocks {
   readonly #found = new RecentMap<string, { why: string; atMs: number }>(PROJECTS_MAX);
 

@@ -1,4 +1,3 @@
-// Reads from a node's commits what they made of some files.
 import { commitOf, type GitStates, INDEX, stagesOf, SUBMODULE_MODE } from '../rules/git-state.ts';
 import { entriesOf } from './reconcile-refs.ts';
 import type { Repository } from './repository.ts';

@@ -1,4 +1,3 @@
-// Puts a job's changes in git into words, for `meshwork diff`.
 import { shownPath } from '../../protocol/sync/tree-path.ts';
 import { countOf, escapeControls, textOfBytes } from '../../util/index.ts';
 import {
@@ -87,7 +86,6 @@ function summaryLines(keys: readonly string[]): string[] {
   );
 }
 
-/** A line for each stash of `list` that `otherList` lacks. */
 function stashLines(
   word: 'new' | 'dropped',
   list: string | null,

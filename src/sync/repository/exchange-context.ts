@@ -11,9 +11,7 @@ export interface ExchangeContext {
   /** The repository's folder below the project's root, which is ''. */
   readonly folder: string;
   readonly scanned: ScannedRepository;
-  /** All repositories here. */
   readonly repositories: Repositories;
-  /** The same repository in the node's tree. */
   readonly node: NodeRepository;
   readonly agreed: AgreedStates;
   readonly nodeName: string;

@@ -202,7 +202,6 @@ export class Exchange {
     }
   }
 
-  /** Reads the repository there, and settles it at once if nothing has to come home. */
   async #compareThere(): Promise<NodeReading> {
     const finding = await readThere(this.#context);
     const { there } = finding;
@@ -311,7 +310,6 @@ export class Exchange {
 
   // These are the steps of `afterPlacing`.
 
-  /** Makes a repository here for one that a job has made, or leaves that one on the node. */
   async #makeMissingHere(): Promise<void> {
     const { scanned, mode } = this.#context;
     const existsIdleThere = scanned.there?.busy === null;
@@ -354,7 +352,6 @@ export class Exchange {
     if (this.#canComeHome(sides)) await this.#bringHome(sides);
   }
 
-  /** Makes the repository there like the one here. */
   async #send(): Promise<void> {
     const { folder, scanned, repositories, node, mode } = this.#context;
     const sides = this.#sides;

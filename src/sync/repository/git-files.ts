@@ -24,7 +24,6 @@ import { noteLeftovers, removeUnlessBehindLink } from './leftovers.ts';
 
 const NO_HARD_LINKS = ['EPERM', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS', 'EMLINK', 'EXDEV', 'EACCES'];
 
-/** A value parsed from a file, with a digest that changes whenever the value does. */
 export interface Parsed<T> {
   readonly value: T;
   readonly digest: string;

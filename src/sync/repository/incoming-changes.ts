@@ -48,7 +48,6 @@ export function statesOf({ agreed, here, there }: Sides): GitStates {
 }
 
 interface Applied {
-  /** The repository here afterwards. */
   readonly here: Snapshot;
   /** False if nothing has changed here but what git writes as a side effect. */
   readonly hasMovedHere: boolean;
@@ -58,7 +57,6 @@ interface Merge extends Applied {
   readonly repository: Repository;
   /** The states that were merged. The one there lacks the changes that only the user may make. */
   readonly inputs: GitStates;
-  /** What the user has yet to be told about the merge. */
   readonly notices: readonly Notice[];
 }
 
@@ -85,7 +83,6 @@ export class IncomingChanges {
     return { ...sides, here };
   }
 
-  /** Puts all changes on the shelf instead of applying them here. */
   async hold(sides: Sides): Promise<void> {
     const { agreed, here, there } = statesOf(sides);
     const hasAgreedState = agreed.size > 0;
@@ -193,7 +190,6 @@ export class IncomingChanges {
     return moved;
   }
 
-  /** Like `#apply`, but also puts the change on the shelf for `undo`. */
   async #applyWithUndo(
     repository: Repository,
     here: Snapshot,

@@ -189,7 +189,6 @@ function copyIndex(repository: Repository, copy: string): boolean {
   return true;
 }
 
-/** What the index is to hold for one path. Without stages, the path leaves the index. */
 interface WantedEntry {
   readonly path: string;
   readonly stages: ReturnType<typeof stagesOf>;

@@ -49,7 +49,6 @@ export interface NodeSnapshot extends Snapshot {
 }
 
 export interface NodeReading extends NodeSnapshot {
-  /** It is a linked work tree (git-worktree(1)). */
   readonly isLinked: boolean;
   /** The changed keys that may not come home. In the state they keep their agreed values. */
   readonly refused: readonly string[];

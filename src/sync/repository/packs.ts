@@ -56,7 +56,6 @@ const STRICT = `--strict=${HARMLESS.map((flaw) => `${flaw}=ignore`).join(',')}`;
 /** The keys of a state whose values need not be commits. */
 const NAMES_ANY_TYPE = /^(?:refs\/(?:tags|remotes|notes)\/|file:MERGE_HEAD)/;
 
-/** The objects that a repository needs before it can take a new state. */
 export interface Needs {
   /** The receiver may lack the objects of these keys. */
   readonly delta: GitDelta;
@@ -70,7 +69,6 @@ export interface Needs {
   readonly shallow: Readonly<Record<'current' | 'wanted', ReadonlySet<string>>>;
 }
 
-/** Finds what a repository in the state `current` needs for the values of `delta`. */
 export function needsOf(current: GitState, wanted: GitState, delta: GitDelta): Needs {
   const shallow = {
     current: new Set(linesOf(current.get(SHALLOW))),

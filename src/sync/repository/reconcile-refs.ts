@@ -121,9 +121,6 @@ async function mergeTexts(
   });
 }
 
-/**
- * The node's commits that were put on top of those made here.
- */
 interface Replays {
   readonly repository: Repository;
   readonly notices: Notice[];

@@ -1,4 +1,3 @@
-// The git repositories in one project or tree, each named by its folder below the root.
 import { randomUUID } from 'node:crypto';
 import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';

@@ -233,7 +233,6 @@ export class Repository {
     return this.settingsFiles.ownValue('extensions.refstorage') === 'reftable';
   }
 
-  /** Lists the branches that the other work trees of this repository have checked out. */
   async branchesOfOthers(): Promise<string[]> {
     const folders = this.#gitFoldersOfOthers();
     const files = folders.flatMap((folder) => BRANCH_NAME_FILES.map((name) => `${folder}/${name}`));

@@ -1,4 +1,3 @@
-// What git's files of settings say about a repository, and which programs they make git run.
 import { readlinkSync } from 'node:fs';
 import { posix } from 'node:path';
 import { ifThere, UNREADABLE } from '../../platform/files/if-there.ts';

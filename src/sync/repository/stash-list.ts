@@ -14,10 +14,6 @@ const STASH_REF = 'refs/stash';
 const TRIES_MAX = 40;
 const RETRY_MS = 25;
 
-/**
- * Two values of the key `stash` of a GitState: the list that a round has read, and what it wants in
- * its place.
- */
 interface StashChange {
   readonly read: string | null;
   readonly wanted: string | null;

@@ -51,7 +51,6 @@ interface RefFolder {
 /** The small files of a repository, by their keys in its state. A missing one has null. */
 type StateFiles = ReadonlyMap<string, Parsed<string> | null>;
 
-/** A repository's files at one moment. */
 export interface Scan {
   /** It depends on the files' contents, not on their times. */
   readonly fingerprint: string;

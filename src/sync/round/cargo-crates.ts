@@ -69,7 +69,6 @@ function matchOf(pattern: RegExp, path: string): { folder: string; name?: string
   return match && { folder: match[1] ?? '', name: match[2] ?? '' };
 }
 
-/** The `name` of each table with this heading. */
 const namesIn = (manifest: string, heading: string): string[] =>
   manifest
     .split(/^[ \t]*(?=\[)/m)

@@ -43,8 +43,8 @@ const PASSES_MAX = 3;
 
 /**
  * Runs one round. If it is interrupted, the next round resumes its work.
- * @param onCounted gets the round counter that the tree confirms, if that answer comes after the
- *   round's end
+ * @param onCounted gets the round number that the tree has confirmed, which may arrive after the
+ *   round's end (`state/round-counts.ts`)
  */
 export async function runRound(
   store: ProjectStore,
@@ -78,7 +78,10 @@ export async function runRound(
   return { ...outcome, rewrites: round.report.rewrites };
 }
 
-/** Runs the passes, and then removes old copies and secrets. Jobs also start while rounds pause. */
+/**
+ * Runs the passes, and then removes outdated copies and withdrawn secrets from the tree. A job may
+ * start although syncing is paused, so the removal also happens then.
+ */
 async function* runToEnd(round: Round): AsyncGenerator<Conclusion> {
   let conclusion = NOTHING_CONCLUDED;
   let pause: RoundError | null = null;
@@ -138,7 +141,8 @@ function needsAnotherPass({ report }: Round, { decided, placed }: CompletedPass)
 }
 
 /**
- * Adds to the conclusion what even the last pass has left undone, unless another round follows.
+ * If files were still changing in the last pass, reports them as missing, unless another round will
+ * follow and bring them.
  * @throws RoundError if jobs are to start, and the last pass got no further than clearing the tree
  */
 function withWhatIsLeftUndone(

@@ -27,7 +27,9 @@ export type Conclusion = Pick<
   | 'isTreeOutdated'
   | 'hasLeftOutProducts'
 > & {
-  /** The left-out files that the tree once got and still has, and that have changed here since. */
+  /**
+   * Files that were sent to the tree before a rule excluded them, and that have changed here since.
+   */
   readonly outdatedCopies?: readonly string[];
 };
 

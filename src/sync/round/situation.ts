@@ -18,11 +18,9 @@ import type { ScanThere, TreeClient } from './tree-client.ts';
  */
 export interface RoundSetup {
   readonly request: RoundRequest;
-  /** The project here. */
   readonly store: ProjectStore;
   /** What is stored of the earlier rounds with this tree. */
   readonly syncState: SyncState;
-  /** The tree there. */
   readonly tree: TreeClient;
 }
 

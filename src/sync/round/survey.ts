@@ -55,7 +55,6 @@ import type { ProjectStore } from './state/project-store.ts';
  */
 const FILE_COST_BYTES = 4 * KIB;
 
-/** What a node has of the project. */
 interface TreeState extends Pick<SendCosts, 'pauseReason'> {
   readonly agreed: Entries;
   /** Changes whenever `agreed` does. */

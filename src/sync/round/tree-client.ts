@@ -67,14 +67,12 @@ export interface ScanThere extends Omit<TreeAnswer<'look'>, 'entries' | 'out'> {
   readonly excluded: ReadonlyMap<string, ExclusionReason>;
 }
 
-/** Keeps the tree's file list between rounds, so that a scan need only send the difference. */
 interface ListCache {
   list: TreeList | null;
   /** Stands in for the list after a restart. */
   readonly agreed: { readonly all: Entries };
 }
 
-/** An answer whose value has not been checked yet. */
 interface RawAnswer {
   readonly value?: unknown;
   readonly fault?: TreeFault;
@@ -215,7 +213,6 @@ export class TreeClient implements Endpoint {
     }));
   }
 
-  /** Returns those of the paths that a program there has open for writing. */
   async beingWritten(paths: readonly string[]): Promise<readonly string[]> {
     if (paths.every((path) => this.#closedAtScan.has(path))) return [];
     return (await this.#call({ op: 'writing', paths })).value;
@@ -236,10 +233,6 @@ export class TreeClient implements Endpoint {
     return (await this.#call({ op: 'chunks', path })).value as readonly Chunk[];
   }
 
-  /**
-   * Appends to a temporary ("staged") file there, in which a content is assembled before it is
-   * placed.
-   */
   async stage(
     name: string,
     offset: number,
@@ -253,10 +246,6 @@ export class TreeClient implements Endpoint {
     return (await this.#call({ op: 'staged', name })).value;
   }
 
-  /**
-   * Counts the files written since `sinceMs` at and below each of these paths, which scans leave
-   * out.
-   */
   countWritten(paths: readonly string[], sinceMs: number): Promise<TreeAnswer<'written'>> {
     return this.#callInBatches(paths, (batch) =>
       this.#call({ op: 'written', paths: batch, sinceMs }),
@@ -334,7 +323,6 @@ export class TreeClient implements Endpoint {
       await this.#call({ op: 'uv', records: records.slice(0, PATHS_PER_CALL_MAX) });
   }
 
-  /** Writes pnpm's record of an install, or reads it if there is no `text`. */
   async pnpmRecord(path: string, text?: string): Promise<string> {
     return (await this.#call({ op: 'pnpm', path, text })).value;
   }

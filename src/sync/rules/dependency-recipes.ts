@@ -1,5 +1,3 @@
-// Tells from the recipes of the toolchains which folders hold dependencies, and which package manager
-// makes them.
 import type { DependencyRecipe } from '../../toolchains/forms/dependency-recipe.ts';
 import { fromToolchains } from '../../toolchains/tables/collect.ts';
 import { inOrderOf, RECIPE_ORDER } from '../../toolchains/tables/orders.ts';

@@ -1,11 +1,9 @@
-// Applies the variables by which recipes keep their tools in a tree.
 import type { VariableChanges } from '../../toolchains/forms/dependency-recipe.ts';
 import { nameOf } from '../../protocol/sync/tree-path.ts';
 import type { PrepareStep } from '../../protocol/sync/tree-session.ts';
 import { textOfBytes, type Variables } from '../../util/index.ts';
 import { matchedSuffix, recipeOf } from './dependency-recipes.ts';
 
-/** The environment in which a command uses what these steps have made. */
 export function environmentAfter(steps: readonly PrepareStep[], env: Variables): Variables {
   return steps.reduce((before, step) => {
     const folder = folderMadeBy(step);

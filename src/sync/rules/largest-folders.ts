@@ -1,4 +1,3 @@
-// Words the refusal of a project that is too large, with the folders that make it so.
 import { folderOf, shownPath } from '../../protocol/sync/tree-path.ts';
 import { addCount, formatSize, MIB, formatCount, settingRemedy, sumOf } from '../../util/index.ts';
 

@@ -7,7 +7,6 @@ const SHOWN_MAX = 3;
 
 type Packages = readonly InstalledPackage[];
 
-/** A package that one endpoint is missing, or has in another version or with other files. */
 interface Difference {
   readonly name: string;
   readonly here: InstalledPackage | undefined;

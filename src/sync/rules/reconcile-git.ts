@@ -41,7 +41,6 @@ interface GitInputs extends GitStates {
 /** The new values of keys here. Null deletes a key. */
 type NewValues = Map<string, string | null>;
 
-/** A ref of the node that can't keep its name here. */
 interface DisplacedRef {
   readonly ref: string;
   readonly value: string;
@@ -55,7 +54,6 @@ type Decision =
 
 const KEEP: Decision = { kind: 'keep' };
 
-/** @returns the delta to apply to the repository here */
 export async function reconcileGit(inputs: GitInputs): Promise<GitDelta> {
   const { agreed, here, there } = inputs;
   const newValues: NewValues = new Map();

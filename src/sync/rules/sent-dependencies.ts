@@ -20,7 +20,6 @@ export interface Installed {
   readonly interpreter: { readonly path: string; readonly name: string } | null;
 }
 
-/** A node with the origin's platform, which may be sent dependencies. */
 export interface Receiver {
   /** It sees the project at the origin's path. */
   readonly isOwnPath: boolean;
@@ -47,7 +46,6 @@ export const BEST_RECEIVER: Receiver = {
   programs: null,
 };
 
-/** Which dependencies travel to one node. */
 export interface SendingPlan {
   /** Folders of dependencies with these names travel, also those that a command makes there. */
   readonly names: readonly string[];

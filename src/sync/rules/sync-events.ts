@@ -1,5 +1,3 @@
-// The events that the transfer of a project's files sends to the state machines of jobs, at origin
-// and executor.
 import type { Reason } from '../../protocol/jobs/jobs.ts';
 import type { AttemptKey, LeaseId } from '../../util/index.ts';
 

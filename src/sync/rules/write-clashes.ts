@@ -5,7 +5,6 @@ import type { Entries, FileEntry } from '../../protocol/sync/file-entry.ts';
 import type { PartWrites, WriteClash, WritingPart } from '../../protocol/sync/part-writes.ts';
 import { filesOf, hasSameContent, type MaybeEntry } from './round/path-states.ts';
 
-/** One change of a file or link. */
 export interface Write {
   /** The jobs that may have made it. There is none for an edit while no part ran here. */
   readonly jobs: readonly string[];

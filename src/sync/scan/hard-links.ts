@@ -11,7 +11,6 @@ import type { ScannedPath } from './scan-types.ts';
  */
 export type OtherNames = 'all listed' | 'store' | 'unknown';
 
-/** What a walk has found out about a path whose file has several names. */
 interface LinkedName {
   readonly ino: number;
   /** Unlike `ino`, this is the same only for the names of one file. */
@@ -99,7 +98,6 @@ export class HardLinks {
   }
 }
 
-/** Works out `others` and `isPlain` for all listed names of one file. */
 function classify(names: readonly NameAt[]): void {
   const areAllListed = names.every(([, { nlink }]) => nlink <= names.length);
   const isInStore = !areAllListed && names.some(([, name]) => name.liesInDependencies);

@@ -1,4 +1,3 @@
-/** Wraps a function so that it returns its last result again while its arguments are the same. */
 export function memoizeLast<A extends readonly unknown[], R>(
   make: (...args: A) => R,
   isSame = Object.is,

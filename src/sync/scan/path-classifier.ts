@@ -1,4 +1,3 @@
-// Applies the options, settings and ignore files of a project to single paths.
 import {
   isBuildFolder,
   isDependencyFolder,

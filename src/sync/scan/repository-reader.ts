@@ -81,7 +81,6 @@ class InputStamps {
   }
 }
 
-/** The work tree in which a folder lies. */
 interface WorkTree {
   readonly root: string;
   readonly gitDirs: GitDirs;

@@ -1,4 +1,3 @@
-// The rules that hold in one folder of a scan, and what they say about git's view of a path.
 import type { ExclusionReason } from '../../protocol/sync/file-entry.ts';
 import type { Patterns } from '../patterns/ignore-matcher.ts';
 import type { PathSet } from './path-set.ts';
@@ -85,7 +84,6 @@ export const tracksBelow = (scope: Scope | null, folder: string): boolean =>
 export const gitIgnoredRootOf = (scope: Scope, path: string, isFolder: boolean): string | null =>
   scope.gitIgnoredRoot ?? (scope.gitignore?.match(path, isFolder) === true ? path : null);
 
-/** The scope outside of the root folder, in which no ignore file applies yet. */
 export const outermostScope = (): Scope => ({
   request: Symbol('request'),
   isOutsideProject: true,

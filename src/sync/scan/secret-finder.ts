@@ -41,7 +41,6 @@ const COUNTS_MAX = 1024;
 const WHOLE_KEY =
   /PRIVATE KEY(?: BLOCK)?-----(?:\s|\\[rn]){1,40}(?:[A-Za-z\d+/]{32}|[\w-]{4,20}: )|^PuTTY-User-Key-File-|^AGE-SECRET-KEY-1/m;
 
-/** What a file's place in the project says of it. */
 export interface Candidate {
   readonly path: string;
   readonly isIgnored: boolean;

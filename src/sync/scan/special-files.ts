@@ -1,4 +1,3 @@
-// What can't travel for its name or its kind, whatever the rules say.
 import type { Stats } from 'node:fs';
 import { TREE_PATH_BYTES_MAX } from '../../protocol/sync/file-limits.ts';
 import { filePathProblem, nameOf, shownPath } from '../../protocol/sync/tree-path.ts';

@@ -13,9 +13,7 @@ export interface UndecidedSecret {
 /** Why the user may have to be told of a path. */
 export type Remark =
   | 'dependency'
-  /** An untracked secret that the user has decided to send. */
   | 'sent secret'
-  /** An untracked secret that the user has decided to leave out. */
   | 'skipped secret'
   | UndecidedSecret
   /** The user has decided about it, but git's copy travels anyway. */
@@ -24,7 +22,6 @@ export type Remark =
   | 'link to store'
   | { readonly notice: string; readonly leadsOutOfProject?: true };
 
-/** What a scan records of a path in the end. */
 export interface Listing {
   /** Why the path is left out; null if it gets an entry. */
   readonly excluded: ExclusionReason | null;

@@ -49,7 +49,6 @@ export interface Folder {
   obstacle: RememberedObstacle | null;
 }
 
-/** Why an ignored folder is left out as a whole. */
 export interface Obstacle {
   readonly reason: 'unreadable' | 'too_many';
   readonly stillApplies: () => boolean;
@@ -155,7 +154,6 @@ export class WalkMemory {
     for (const child of previous) if (!staying.has(child)) this.#remove(child, watch);
   }
 
-  /** Records whether the item is excluded, and the remark from which notices about it are made. */
   record(item: Item, { excluded, remark }: Listing, isDependency = false): void {
     item.excluded = excluded;
     this.#remarks.set(item.path, isDependency ? 'dependency' : (remark ?? null));

@@ -96,7 +96,6 @@ interface WalkOptions extends WalkRequest {
   readonly suspects: ReadonlySet<string>;
 }
 
-/** What a folder hands down to the paths in it. */
 interface Parent {
   readonly scope: Scope;
   /** Paths that the file watcher did not report count as unchanged. */
@@ -109,7 +108,6 @@ interface Parent {
   readonly tally: IgnoredTally | null;
 }
 
-/** What the walk has met so far in one topmost ignored folder. */
 interface IgnoredTally {
   files: number;
   obstacle: Obstacle | null;
@@ -202,7 +200,6 @@ export class Walk {
     return mustUnlock ? unlock(nativePath(this.#absolute(item)), stat, OWNER_READS_FOLDER) : null;
   }
 
-  /** Classifies a folder by its path, and forgets what no longer holds of the item. */
   #reclassifyFolder(item: Item, scope: Scope): FolderTreatment {
     const { classifier, watch } = this.#options;
     const treatment = classifier.folder(scope, item.path);
@@ -428,7 +425,6 @@ export class Walk {
     return null;
   }
 
-  /** Classifies and records anything but a folder. */
   #visitFile(item: Item, stat: Stats, scope: Scope): void {
     const { classifier, secretFilter, watch } = this.#options;
     const { path } = item;

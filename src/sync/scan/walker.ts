@@ -1,4 +1,3 @@
-// Walks a project or a tree again and again, each time from what the last walk has left.
 import type { Stats } from 'node:fs';
 import { TimeSlice } from '../files/time-slice.ts';
 import type { ScanRefusal } from '../thread/executor-interface.ts';

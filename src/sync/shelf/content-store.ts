@@ -39,7 +39,6 @@ export class ContentStore {
   readonly #packBytes = new Map<number, number>();
   /** The room that each large content takes, by the name of its file. */
   readonly #largeBytes = new Map<string, number>();
-  /** The number of the pack to which contents are appended. */
   #newestPack = 0;
   /** The contents that the next `flush` appends to the newest pack, by their hash. */
   #unwritten = new Map<string, Uint8Array>();
@@ -65,7 +64,6 @@ export class ContentStore {
     }
   }
 
-  /** The room that all contents take on the disk. */
   get bytes(): number {
     const sizes = [...this.#packBytes.values(), ...this.#largeBytes.values()];
     return totalOf(sizes);

@@ -1,4 +1,3 @@
-// The requests and answers of the executor's file operations (`ExecutorFiles`).
 import type { SecretKind } from '../../commands/rules/secrets/secret-contents.ts';
 import type { AttemptKey, NodeId } from '../../util/index.ts';
 import type { OnlyCopies } from '../../protocol/sync/only-copies.ts';
@@ -54,7 +53,6 @@ export interface ScanRequest {
   readonly isForOtherPlatform?: boolean;
 }
 
-/** What a scan finds out about a project besides its files. */
 export interface ProjectFacts {
   /**
    * Untracked secrets that are not sent, for notices. If any is `undecided`, automatic routing
@@ -190,7 +188,6 @@ export interface TreeRemoval {
 }
 
 export interface InstallRequest {
-  /** The folder of a project, or of a tree. */
   readonly root: string;
   /** That folder as commands see it. */
   readonly shownRoot: string;
@@ -202,7 +199,6 @@ export interface InstallRequest {
 
 export interface ScannedPackage {
   readonly found: InstalledPackage;
-  /** When the package's folder last changed. */
   readonly changedMs: number;
   readonly hashOfFileTimes: string;
   readonly isOfPlatform: boolean;

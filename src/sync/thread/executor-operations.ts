@@ -258,7 +258,6 @@ export class ExecutorOperations {
     return this.#queue.run(tree.id, () => this.#serverOf(tree).dependencies.afterInstall(install));
   }
 
-  /** Lists what lies in the folders that a step makes. */
   readonly readInstall = readInstall;
 
   /** Reads the tree's note of its install steps; null if there is none. */
@@ -543,7 +542,6 @@ export class ExecutorOperations {
 interface ProjectTrees {
   readonly origin: NodeId;
   readonly name: string;
-  /** The project's folder at its origin. */
   readonly root: string;
   readonly trees: readonly Tree[];
 }

@@ -18,7 +18,6 @@ export type StoreWork<T> = (store: ProjectStore) => Promise<T> | T;
 
 interface OpenStore {
   readonly store: ProjectStore;
-  /** How many operations are at work on it. */
   users: number;
 }
 
@@ -38,7 +37,6 @@ export class ProjectStores {
     return join(this.#folder, key);
   }
 
-  /** The projects that have a store on the disk. */
   projects(): Project[] {
     // The user may keep folders of their own here, with a file of the same name.
     const names = namesIn(this.#folder);

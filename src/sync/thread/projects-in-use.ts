@@ -11,7 +11,6 @@ export const IN_USE_MS = 4 * HOUR_MS;
  */
 export const KEPT_PATHS_MAX = 100_000;
 
-/** A project or a tree whose file lists are in memory, and whose folders are watched. */
 export interface LoadedProject {
   /** Null if it was loaded only to tidy up, or to read its shelf. */
   readonly lastScan: ScanMark | null;

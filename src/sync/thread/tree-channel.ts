@@ -269,7 +269,6 @@ export interface ServedChannel {
   close(): void;
 }
 
-/** The executor's end of a channel. It passes each call to `serve`, and writes the answer back. */
 export function serveChannel(
   mux: StreamMux,
   { up, down }: TreeMessageOf<'ws.channel'>,

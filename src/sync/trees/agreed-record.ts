@@ -40,7 +40,6 @@ export class AgreedRecord {
     return JSON.parse(this.#agreed.get(REPOSITORIES) ?? '[]') as AgreedRepository[];
   }
 
-  /** The paths of all agreed files and links. */
   get paths(): string[] {
     return [...this.#agreed.all.keys()].filter((key) => !key.startsWith('/'));
   }

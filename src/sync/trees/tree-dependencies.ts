@@ -28,7 +28,6 @@ interface TreeDependenciesOptions {
   readonly owner: TreeOwner;
   readonly endpoint: Endpoint;
   readonly agreed: AgreedRecord;
-  /** What the tree's last scan has listed. */
   readonly scanned: () => Entries;
   /** Whether the origin lists this file for the tree, which includes files placed since the scan. */
   readonly isInOriginsList: (path: string) => boolean;
@@ -55,7 +54,6 @@ export class TreeDependencies {
     return ofSameSize.some((path) => lstatOrNull(`${root}/${path}`)?.ino === ino);
   }
 
-  /** The folders of which the record says who has made them. */
   get recorded(): string[] {
     return [...this.#record.folders.keys()];
   }

@@ -40,7 +40,6 @@ const projectRecordSchema = z.object({
 });
 type ProjectRecord = z.infer<typeof projectRecordSchema>;
 
-/** Finds, makes and removes the trees in `MESHWORK_HOME/workspaces/for`. */
 export class TreeRegistry {
   readonly owner: TreeOwner;
   /** Called when a tree is about to be removed. */

@@ -15,9 +15,7 @@ const LEASE = 'lease-';
 /** Also matches a temporary file that a crash has left. */
 const LEASE_FILE = /^lease-([^.]+\.\d+)(?:\.tmp)?$/;
 
-/** What the origin has reported of a work tree whose folder is gone. */
 export interface Removal {
-  /** The origin's budget for ignored files. */
   readonly budget: Budget;
   /** Git has dropped the work tree. Otherwise it is only missing: it may be away, or moved. */
   readonly isCertain: boolean;
@@ -134,7 +132,6 @@ export class Tree {
     return join(this.parentFolder, this.#record.folder);
   }
 
-  /** The file of the tree's `HashCache`. */
   get hashFile(): string {
     return join(this.meta, 'look');
   }

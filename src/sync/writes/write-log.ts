@@ -25,7 +25,6 @@ import type { ScanHere } from '../scan/scan-types.ts';
 /** By this file a tool, such as cargo, declares its folder a cache (bford.info/cachedir). */
 const CACHE_TAG = 'CACHEDIR.TAG';
 
-/** What a round has done to the project, and the jobs that were in its tree. */
 export interface EndedRound {
   readonly jobs: readonly string[];
   readonly changes: Changes;
@@ -48,12 +47,10 @@ export class WriteLog {
     this.#folderOfCall = folderOfCall;
   }
 
-  /** What the project held at the last scan. */
   get entries(): Entries {
     return this.#entries;
   }
 
-  /** Records the changes since the last scan. */
   async record(store: ProjectStore, scan: ScanHere, round: EndedRound | null): Promise<void> {
     // `changes` has its paths as text. Scans and rewrites have them as bytes.
     const conflicts = new Set(round?.changes.conflicts.map(bytesOfText));
@@ -81,7 +78,6 @@ export class WriteLog {
     this.#entries = scan.entries;
   }
 
-  /** Ascribes to this job all changes here that no earlier part has claimed. */
   endPartHere(job: string): void {
     this.#jobsHere.push(job);
     this.#jobsHere = [];

@@ -42,11 +42,9 @@ export interface Comparison {
   readonly notices: readonly string[];
   readonly noteDifference: (difference: string) => void;
   readonly noteFailure: (failure: string) => void;
-  /** Records that the node runs the job with its install. */
   readonly noteAccepted: () => void;
 }
 
-/** The last comparison with a node's install. */
 interface PastComparison {
   readonly planned: readonly PrepareStep[];
   /** The planned steps, with their commands adapted to the install here. */
@@ -86,7 +84,6 @@ export class Installs {
     this.#secrets = secrets;
   }
 
-  /** Adds to each install step the packages that are installed here for it. */
   async compare(
     job: JobProject,
     planned: readonly PrepareStep[],

@@ -57,7 +57,6 @@ function expectScanSentAhead(
   return { call, outputs: record.outputs, wanted: wantedAhead(record.terms) };
 }
 
-/** What a job is told of the round that has filled its tree. */
 export function noticesOfRound(
   terms: TreeTerms,
   outcome: RoundOutcome,

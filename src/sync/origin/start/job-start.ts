@@ -60,7 +60,6 @@ const PREPARE_STALL_MS_MAX = 35 * 60_000;
 const COMPARISON_POLL_MS = 250;
 const IN_COMPARISON = 'its copy of the project is in use by a comparison';
 
-/** What all starts of a daemon have in common. */
 export interface SharedByStarts {
   /** The start of each job that is under way. A start that was ended or replaced is not listed. */
   readonly starts: Map<JobId, JobStart>;
@@ -68,11 +67,13 @@ export interface SharedByStarts {
   readonly roundsAfterInstall: Map<string, Promise<RoundOutcome>>;
   readonly lastGrants: LastGrants;
   /**
-   * The jobs that were started without waiting for `ws.ready`. If one is placed again, it waits,
-   * so that it gets the executor's error.
+   * The jobs that were started without waiting for `ws.ready`. If such a job is placed again, it
+   * does wait, so that it gets the executor's error.
    */
   readonly startedEarly: RecentMap<JobId, true>;
-  /** The jobs, each with a node, that have once passed over that node for its outdated tree. */
+  /**
+   * The pairs of a job and a node that it has skipped once, because the node's tree was outdated.
+   */
   readonly passedOver: RecentMap<string, true>;
   readonly recurringNotices: RepeatedNotices;
 }
@@ -89,11 +90,9 @@ export class JobStart {
   readonly #abort = new AbortController();
   readonly #grant = new AwaitedGrant(this.#abort.signal);
   #stage: Stage = { name: 'scanning' };
-  /** What the executor runs before the command, to install the dependencies that are not sent. */
   #installSteps: readonly PrepareStep[] = [];
   /** The install steps with the packages that are installed here, for the executor to compare. */
   #comparison: Comparison | null = null;
-  /** What the job's client is told when the tree is ready. */
   #notices: string[] = [];
   #noticesOfOtherTrees: readonly string[] = [];
   #sent: SentFiles = { files: 0, bytes: 0 };
@@ -199,7 +198,10 @@ export class JobStart {
     return isTakenByComparison(this.#options, this.#wantedTree(scanned));
   }
 
-  /** Has the job placed again if it can run here, and otherwise waits. */
+  /**
+   * `meshwork compare` is using the tree. A job that can run locally is placed again, and any other
+   * waits.
+   */
   async #giveWayToComparison(scanned: JobProject): Promise<void> {
     if (this.#canRunHere(scanned)) return this.#fail({ code: 'refused', message: IN_COMPARISON });
 
@@ -233,7 +235,10 @@ export class JobStart {
     return rescanned.ok && !this.#abort.signal.aborted ? rescanned.value : null;
   }
 
-  /** Waits a while for the grant. If it is as guessed, the round under way fills the job's tree. */
+  /**
+   * Waits a while for the executor's answer to `ws.tree`. If that is as guessed, the round that has
+   * already begun fills the job's tree.
+   */
   async #confirmGuess(scanned: JobProject, guess: TreeGrant): Promise<boolean> {
     if (this.#grant.received === null) await this.#grant.waitAWhile();
 
@@ -268,7 +273,7 @@ export class JobStart {
     const receiver = asGranted(this.#options.receiverOf(this.job.node), grant);
     const plan = planStart(this.#options, this.job, scanned, { grant, receiver });
     if (!plan.ok) return this.#fail(plan.error);
-    // The notices of a plan for a wrong guess are dropped.
+    // This replaces the notices of an earlier plan that was based on a wrong guess.
     this.#notices = [...plan.value.notices];
     this.#installSteps = plan.value.installSteps;
     announceInstall(this.#options, this.job, scanned, plan.value);
@@ -323,7 +328,8 @@ export class JobStart {
       return this.#avoidForClock(scanned, outcome.missedForClock);
 
     const otherJobs = rounds.jobsIn(terms);
-    // This round could not hold its changes, as when a lost run goes on.
+    // A run of `compare` still has changes in the tree that this round could not shelve, as when
+    // that run was lost and goes on.
     if (otherJobs.some(({ isCompared }) => isCompared === true))
       return this.#fail({ code: 'refused', message: outcome.fault?.message ?? IN_COMPARISON });
 
@@ -349,7 +355,7 @@ export class JobStart {
     this.#sendFilled(scanned, record, isAloneInTree);
   }
 
-  /** A job comes back to a node that it has passed over only if it has no other. */
+  /** A job skips a node only once. If it is given that node again, it has no other. */
   get #mayPassOverNode(): boolean {
     const { key, node, spec } = this.job;
     return spec.target.kind !== 'node' && !this.#shared.passedOver.has(`${key.job} ${node}`);
@@ -378,7 +384,6 @@ export class JobStart {
     this.#fail({ code: 'refused', message: why });
   }
 
-  /** Sends `ws.filled`, and finishes the start at once if it need not wait for `ws.ready`. */
   #sendFilled(scanned: JobProject, record: TreeJob, isAloneInTree: boolean): void {
     const { link } = this.job;
     const { job, attempt } = record;
@@ -416,7 +421,10 @@ export class JobStart {
     this.#options.post({ kind: 'sync_progress', ...this.job.key, phase, detail, ...estimate });
   }
 
-  /** The job waits for the project's round under way, be that its own or another's. */
+  /**
+   * How long the project's present round should still take. The job waits for that round, even if
+   * it is another job's.
+   */
   #sendingLeftMs(): number | null {
     const stage = this.#stage;
     if (stage.name !== 'awaiting tree' && stage.name !== 'filling') return null;
@@ -500,7 +508,8 @@ export class JobStart {
 
     const [firstLine = ''] = message.split('\n');
     this.#comparison?.noteFailure(firstLine);
-    // A job that has no other node fails, and its error says why.
+    // The notice is for a job that is placed again. One that has no other node fails, and its error
+    // says why.
     const notice = failedInstallNotice(nodeName, firstLine, spec);
     this.#options.announce(key.job, notice, 'if placed again');
     this.#fail({ code: 'prepare_failed', message });

@@ -1,4 +1,3 @@
-// Keeps the starts that are under way, and hands each the messages of its executor.
 import { type JobId, type LeaseId, type NodeId, RecentMap } from '../../../util/index.ts';
 import { nowMs } from '../../../platform/machine-loop.ts';
 import type { ClientEnvironment, JobSpec } from '../../../protocol/jobs/job-spec.ts';
@@ -15,10 +14,6 @@ interface Slot extends Pick<LeasedJob, 'node' | 'reservedAtMs'> {
   readonly lease: LeaseId;
 }
 
-/**
- * Gets a tree ready for each job that has been granted a slot. This carries out the scheduler's
- * `sync` effects.
- */
 export class JobStarts {
   readonly #options: JobStartsOptions;
   readonly #shared: SharedByStarts = {

@@ -25,7 +25,6 @@ export async function whyOutputsAreRefused({
   return null;
 }
 
-/** Finds the first link out of the project among the names before a glob's first wildcard. */
 async function linkLeadingOut(root: string, glob: string): Promise<string | null> {
   let path = '';
   for (const name of glob.split('/').filter((one) => one !== '')) {

@@ -14,7 +14,6 @@ export function shareDone(progress: RoundProgress): number {
   return work === 0 ? 0 : (bytes + reusedBytes + files * BYTES_LIKE_A_FILE) / work;
 }
 
-/** The round has done this share of its work in this time. */
 interface Pace {
   readonly share: number;
   readonly spentMs: number;

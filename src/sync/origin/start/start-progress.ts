@@ -7,7 +7,6 @@ const PROGRESS_MS_MIN = 200;
 /** News that says only that the executor is still at work. */
 export const SIGN_OF_LIFE = null;
 
-/** The progress of a round, a line of text, or a mere sign of life. */
 export type ProgressNews = RoundProgress | string | typeof SIGN_OF_LIFE;
 
 export class StartProgress {

@@ -1,4 +1,3 @@
-// What the end of a start means for others: for the job's client, the scheduler, and later jobs.
 import { nowMs } from '../../../platform/machine-loop.ts';
 import type { Reason } from '../../../protocol/jobs/jobs.ts';
 import { reasonOf } from '../../../protocol/jobs/refusal-reasons.ts';
@@ -48,7 +47,6 @@ export function noteInRegistry(
   if (containers !== null) registry.noteContainers(project, node, containers);
 }
 
-/** Tells the scheduler why a start has failed, and whether it may try that node again. */
 export function failureForScheduler(
   key: LeaseKey,
   fault: RoundFault,

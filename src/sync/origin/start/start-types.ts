@@ -1,4 +1,3 @@
-// What the start of a job is given, and what it exchanges with the rest of the daemon.
 import type { JobId, NodeId } from '../../../util/index.ts';
 import type { ThisNode } from '../../../mesh/index.ts';
 import type { ClientEnvironment, JobSpec } from '../../../protocol/jobs/job-spec.ts';

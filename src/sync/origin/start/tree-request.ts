@@ -1,4 +1,3 @@
-// Describes a starting job: to its executor, to the rounds with its tree, and for its own record.
 import { basename } from 'node:path';
 import { bytesOfText } from '../../../util/index.ts';
 import { isItemOfBatch, type JobSpec } from '../../../protocol/jobs/job-spec.ts';
@@ -113,13 +112,11 @@ interface Destination {
   readonly machine?: Pick<Facts, 'os' | 'arch'> | null;
   readonly isOtherPlatform: boolean;
   readonly placeDifference: string | null;
-  /** Which dependencies are sent as files. */
   readonly sending: SendingPlan;
   /** The steps by which the node would install the others. */
   readonly steps: readonly PrepareStep[];
 }
 
-/** Says which tree the job's rounds sync, and by which rules. */
 export function treeTermsOf(
   job: LeasedJob,
   { scan, budget, isLive, containers }: JobProject,

@@ -39,7 +39,6 @@ const UNLIMITED_BYTES = Number.MAX_SAFE_INTEGER;
 /** Storing this removes a path from the agreed state. */
 const NOT_AGREED = null;
 
-/** Finds the paths that differ from the agreed state, and corrects that state on the way. */
 export async function compareAndMendAgreedState(
   round: RoundSetup,
   scans: Scans,

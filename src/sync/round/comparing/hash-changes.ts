@@ -23,9 +23,7 @@ import { withChanges } from '../../rules/related-maps.ts';
 export interface HashedEndpoint {
   /** The scan's entries, with the hashes that were found. */
   readonly entries: Entries;
-  /** Files that could not be read as the scan saw them. */
   readonly unsteady: Set<string>;
-  /** Files that were only appended to: they begin with their agreed content. */
   readonly grew: Set<string>;
 }
 

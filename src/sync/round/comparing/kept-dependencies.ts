@@ -17,7 +17,6 @@ import type { ScanThere, TreeClient } from '../tree-client.ts';
 
 type Lists = Pick<ScanHere, 'entries' | 'excluded'>;
 
-/** The lists of a scan without some paths, and what they were made from. */
 interface FilteredLists {
   readonly scannedExcluded: ScanHere['excluded'];
   readonly pathsKey: string;

@@ -1,4 +1,3 @@
-// Tells machine code at an endpoint by the first bytes of its files, without fetching them.
 import { HEAD_BYTES, isMachineCode } from '../../rules/machine-code.ts';
 import type { FileAt } from '../../rules/round/path-states.ts';
 import type { TreeClient } from '../tree-client.ts';

@@ -35,7 +35,6 @@ const BASES_READ_MAX = 16;
 
 const NO_SHARED_BYTES = 0;
 
-/** The two versions of a path. */
 interface Texts {
   readonly path: string;
   readonly textHere: Uint8Array;

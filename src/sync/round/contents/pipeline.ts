@@ -36,7 +36,6 @@ export class Pipeline {
     if (this.#waiting.length >= this.#aheadMax) await this.#waiting.shift()?.();
   }
 
-  /** Waits for all calls, and for their callbacks. */
   async end(): Promise<void> {
     for (const next of this.#waiting.splice(0)) await next();
   }

@@ -138,7 +138,6 @@ export async function reconcileAndMerge(
   return { ...reconciled, ...merges, editedSources };
 }
 
-/** Merges the conflicting texts, and those to which each side has appended the same lines. */
 async function mergeConflicts(
   round: Pick<Round, 'request' | 'store' | 'report'>,
   situation: Situation,

@@ -58,7 +58,6 @@ export async function findMovedAway(
   return oldPathsOfMoves(gone, arrived).filter((path) => !putBackEarlier.has(path));
 }
 
-/** The files and links that only the tree has deleted, as they were agreed. */
 function deletedThere({ agreed, here, there, changed }: Compared): Entries {
   const deleted = [...changed].flatMap((path) => {
     const entry = there.has(path) ? undefined : agreed.get(path);

@@ -4,7 +4,6 @@ import { bytesOfText } from '../../../util/index.ts';
 import { patternsOf } from '../../scan/path-classifier.ts';
 import type { RoundRequest } from '../../thread/origin-interface.ts';
 
-/** Makes a function that tells whether the job hands the file at a path over as a result. */
 export function handedOverMatcher({ scan }: RoundRequest): (path: string) => boolean {
   const patterns = patternsOf((scan.handedOver ?? []).map(bytesOfText));
   const isFolder = false;

@@ -107,7 +107,6 @@ function reportInterruptedAmongOthers(
   }
 }
 
-/** Whether the round has postponed a change that is due to come home. */
 const isPending = (syncState: SyncState, { postponed }: Decided, path: string): boolean =>
   postponed.has(path) && syncState.pending.get(path) === true;
 

@@ -52,7 +52,6 @@ export class Report {
   /** The jobs that still ran when the tree was last scanned. */
   runningJobs: readonly JobId[] = [];
   readonly notices = new Set<string>();
-  /** The notices that ask the user to run `apply`. They are outdated as soon as it has run. */
   readonly advice: string[] = [];
   readonly noticeFacts: NoticeFact[] = [];
   /** Like `deleted`, but also with the folders whose files are listed there. */

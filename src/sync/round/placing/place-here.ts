@@ -1,4 +1,3 @@
-// Writes a plan into the project, for a round, `undo` or `apply`.
 import type { Placing } from '../../../protocol/sync/tree-calls.ts';
 import { NO_BYTES } from '../../endpoint/call-frame.ts';
 import { placeOn, type WhyExpendable } from '../../endpoint/only-copy.ts';

@@ -84,7 +84,6 @@ type Change = ChangeWithoutContent | FileToSend;
 
 const bytesInBody = (change: Change): number => (change.kind === 'small file' ? change.size : 0);
 
-/** What one call of `place` carries. */
 interface Packed {
   readonly placings: readonly Placing[];
   readonly bytes: Uint8Array;
@@ -328,7 +327,6 @@ export class Sender {
     await calls.end();
   }
 
-  /** Makes the placings of one call, and reads their small files into its body. */
   #pack(changes: readonly Change[], open: FileOpener): Packed {
     sharedBody ??= Buffer.allocUnsafeSlow(BODY_BYTES_MAX);
     const placings: Placing[] = [];

@@ -25,7 +25,6 @@ import type { ScanHere } from '../../scan/scan-types.ts';
 import type { ProjectStore } from '../state/project-store.ts';
 import { findPathsThatRun } from '../deciding/hold-changes.ts';
 
-/** What a round, `undo` or `apply` has just done to one endpoint. */
 export interface Placed {
   /** What it had seen there. */
   readonly before: Entries;

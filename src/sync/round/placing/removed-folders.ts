@@ -28,7 +28,6 @@ const DERIVED_FILE = /(?:^|\/)(?:\.eslintcache|\.DS_Store|\._[^/]*|[^/]*\.pyc)$/
 const isDerived = (path: string): boolean =>
   DERIVED_CACHES.has(nameOf(path)) || DERIVED_FILE.test(path) || isMachineSpecific(path);
 
-/** The unsynced paths in the folders that a plan removes. */
 interface Leftovers {
   readonly toDelete: readonly string[];
   readonly toKeep: readonly string[];

@@ -17,13 +17,11 @@ const NO_CHUNKS: readonly Chunk[] = [];
 export interface FileToSend {
   readonly kind: 'small file' | 'large file';
   readonly path: string;
-  /** What the path is to hold. */
   readonly entry: FileEntry;
   /** What the tree's scan saw at the path. */
   readonly seen: MaybeEntry;
   /** Where the part that the tree lacks begins. It is 0, except in a log that has grown. */
   readonly offset: number;
-  /** The size of that part. */
   readonly size: number;
 }
 

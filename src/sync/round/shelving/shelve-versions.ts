@@ -53,7 +53,6 @@ export type ToShelve = Pick<
  */
 type KeptForUndo = 'own work' | 'all';
 
-/** The plan and the postponed paths once the shelf is filled. */
 interface Shelved extends Pick<Decided, 'plan' | 'postponed'> {
   /** The files here that could not be stored, since they have changed or can't be read. */
   readonly unstored: readonly string[];

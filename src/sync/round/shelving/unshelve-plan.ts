@@ -41,7 +41,6 @@ import { mergeFile } from '../contents/merge-texts.ts';
 import type { Report } from '../notices/report.ts';
 import type { ProjectStore } from '../state/project-store.ts';
 
-/** One run of `apply` or `undo`. */
 export interface Unshelving extends UndoRequest {
   readonly store: ProjectStore;
   readonly report: Report;

@@ -24,7 +24,6 @@ import type { RoundSetup, Situation } from '../situation.ts';
 import type { ProjectStore } from './project-store.ts';
 import type { SyncState } from './sync-state.ts';
 
-/** What a tree's record holds, if it has this version. */
 interface TreeRecord {
   readonly version: string | null;
   /** A copy of the agreed state from which the record was made. The next update takes it over. */

@@ -23,9 +23,7 @@ export interface Provenance {
 /** The planned change of one path, and what is to be stored once it has happened. */
 export interface PathIntent {
   readonly path: string;
-  /** What the path holds before the change. */
   readonly seen: MaybeEntry;
-  /** What it is to hold afterwards. */
   readonly entry: MaybeEntry;
   /** The agreed entry afterwards, if that is not `entry`. */
   readonly agreed?: Entry | null | undefined;
@@ -35,7 +33,6 @@ export interface PathIntent {
   readonly shelfFile?: ShelfFile | undefined;
 }
 
-/** One call that places files. */
 export interface Intention {
   readonly intents: readonly PathIntent[];
   /** The tree from which a round brings these changes into the project. */

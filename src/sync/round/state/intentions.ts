@@ -158,7 +158,6 @@ export async function recoverHere(store: ProjectStore): Promise<void> {
   });
 }
 
-/** What an endpoint shows after an interruption. */
 interface Evidence {
   readonly endpoint: Endpoint;
   readonly entries: Entries;

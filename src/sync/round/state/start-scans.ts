@@ -9,7 +9,6 @@ import type { SyncState } from './sync-state.ts';
  */
 const START_SCANS_MAX = 16;
 
-/** What a tree held when a job started in it. */
 export interface StartScan {
   /** The time of the round, which is the job's `sinceMs`. */
   readonly atMs: number;

@@ -1,4 +1,3 @@
-// Says where an origin keeps what it stores about its projects.
 import { join } from 'node:path';
 
 /** Describes the project. Its time is that of the last start of a job on another node. */

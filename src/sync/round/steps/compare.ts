@@ -85,7 +85,7 @@ function withKnownStage(job: RoundJob, { running }: ScanThere): RoundJob & JobIn
   };
 }
 
-/** An outward round can't begin a new agreed state. */
+/** An `outward` round only sends edits, so it can't set up the agreed state with a new tree. */
 function pauseIfTreeWasReplaced({ request, syncState }: Round, { there }: Scans): void {
   if (request.kind === 'outward' && syncState.facts.identities?.there !== there.identity)
     throw new RoundError('paused', `the tree on ${request.nodeName} is another one`);
@@ -111,7 +111,8 @@ async function clearIgnoredAndExcluded(
 }
 
 /**
- * Adds to the differences of the files what the jobs and the repositories mean for them.
+ * Adds the state of git to the compared files, and decides whether all changes of the tree are held
+ * on the shelf.
  * @throws RoundError if a rebase here, or another branch there, pauses the round
  */
 async function assessSituation(
@@ -123,7 +124,7 @@ async function assessSituation(
   let reasonToHoldAll = reasonToDistrustTree(round, scans, states, jobs);
 
   const repositories = await repositoriesOfRound(round, scans, states);
-  // If the tree is trusted, only a rebase here can still hold git's changes.
+  // If nothing else holds the tree's changes, only a rebase here can hold those in git.
   const reasonIfGitIsHeld = reasonToHoldAll ?? 'rebase';
   const git = await openGit(round, { scans, states, repositories }, reasonIfGitIsHeld);
   if (reasonToHoldAll === null && git.waitsForRebase) {
@@ -140,7 +141,7 @@ async function assessSituation(
   return { scans, states, jobs, repositories, git, reasonToHoldAll, isOnOtherBranch };
 }
 
-/** Why the tree's changes can't be taken for the finished work of jobs; null if they can. */
+/** Why the tree's changes may not be the finished work of jobs, and are all held; else null. */
 function reasonToDistrustTree(
   { request, syncState }: Round,
   scans: Scans,
@@ -151,7 +152,7 @@ function reasonToDistrustTree(
   if (syncState.facts.isRestored === true) return 'restored';
   if (scans.isNewFolder) return 'no job';
 
-  // This node does not know the jobs of a lost journal.
+  // A job may have run that this node knows nothing of, since it has lost its journal.
   const { running, isUnsettled: hasUnfetchedWork } = scans.there;
   const unknownJobMayHaveRun = running.length > 0 || (states.lacksAgreedState && hasUnfetchedWork);
   if (jobs.length === 0 && (unknownJobMayHaveRun || request.hasContainers === true)) return null;
@@ -180,8 +181,8 @@ function pauseForRebaseUnlessTreeIsNeeded(request: RoundRequest, jobs: readonly 
 }
 
 /**
- * The changed sources that keep the tree on its branch. A checkout leaves untracked files alone, so
- * those of a running job don't count.
+ * The edited sources that tie the tree to its present branch. A checkout leaves untracked files
+ * alone, so those of a running job don't count.
  */
 function editsOnBranchThere(
   states: Compared,

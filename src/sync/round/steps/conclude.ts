@@ -58,7 +58,8 @@ async function concludeEndedJobs(
   const busyBuilds = missing === null ? busyBuildFolders(round, situation, decided) : [];
 
   reportPendingGit(round, situation);
-  // Another round follows at once for a busy build, so a notice about open files would be outdated.
+  // Another round follows at once if a program is writing to a build folder, so a notice about open
+  // files would be outdated.
   const toReport = busyBuilds.length === 0 ? decided : { ...decided, open: NONE_OPEN };
   await reportAndNoteLeft(round, situation, toReport, outputs);
 
@@ -145,7 +146,7 @@ function hasChangedSourcesHere({ situation: { states }, decided }: CompletedPass
   return changed.some((path) => isSource(states, path));
 }
 
-/** What the tree has to be told; null if the call can be saved. */
+/** The arguments of the round's closing call; null if the tree has nothing to learn from it. */
 async function lastCallToTree(
   round: Round,
   pass: CompletedPass,
@@ -166,7 +167,10 @@ async function lastCallToTree(
   return { isSettled, repositories, agreed };
 }
 
-/** A refresh checks every tracked file, and changes nothing after the usual edit. */
+/**
+ * The repositories in the tree whose git index is worth refreshing. A refresh checks every tracked
+ * file, and changes nothing after a usual edit.
+ */
 function indexesToRefreshThere(
   { store }: Round,
   { situation: { scans, states }, decided: { plan }, placed }: CompletedPass,

@@ -42,7 +42,6 @@ import type { SyncState } from '../state/sync-state.ts';
 export interface Decided extends HeldChanges {
   /** What each path is to hold on both endpoints after the round, except the postponed ones. */
   readonly plan: Plan;
-  /** The paths that are left to a later round. */
   readonly postponed: ReadonlySet<string>;
   /** The files that could not be read as the scans saw them. Another pass may carry them. */
   readonly unsteady: ReadonlySet<string>;
@@ -144,7 +143,8 @@ async function findOpenFiles(
   plan: Plan,
 ): Promise<Decided['open']> {
   const { states } = situation;
-  // An outward round writes only logs here, and there only files that the tree has not changed.
+  // An outward round writes only logs here. In the tree it writes only files that no job has
+  // changed.
   const isOutward = request.kind === 'outward';
   const mattersHere = (planned: MaybeEntry, path: string): boolean =>
     !hasSameContent(planned, states.here.get(path)) && (!isOutward || isLog(path));
@@ -159,11 +159,11 @@ async function findOpenFiles(
   const filesWithUnits = (entries: Entries, paths: readonly string[]): string[] =>
     [...withWholeUnits(paths, units)].filter((path) => entries.get(path)?.kind === 'file');
 
-  // A process may outlive its job. So an idle tree is asked, too, in a thorough round, as after a
-  // job's end, and while changes there have yet to come home.
+  // A process may outlive its job. So even a tree without jobs is asked if the round is thorough
+  // (as after a job's end), or if some of its changes have not been copied back yet.
   const mayHaveWritersThere =
     !isTreeIdle(situation) || request.isThorough || syncState.pending.all.size > 0;
-  // The question here blocks this thread, so the call to the tree has to leave first.
+  // The local check blocks this thread, so the call to the tree has to be sent first.
   const [openThere, openHere] = await Promise.all([
     tree.beingWritten(
       mayHaveWritersThere ? filesWithUnits(states.there, pathsWhere(plan, mattersThere)) : [],
@@ -196,8 +196,8 @@ function blockedPaths(
 }
 
 /**
- * The agreed files that must stay agreed until a full round, since each may be the base of a
- * conflict at a new path.
+ * Files that both sides have deleted, or perhaps moved. They stay in the agreed state until a full
+ * round, which may need one as the base for merging a conflict at the new path.
  */
 function possibleBases(states: Compared, { losers }: Reconciled): string[] {
   const hasConflictAtNewPath = losers.some(({ path }) => !states.agreed.has(path));

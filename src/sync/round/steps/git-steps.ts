@@ -25,7 +25,7 @@ export function openGit(
     here: store.git,
     there: tree.git,
     fingerprints: repositories.fingerprints,
-    // A clone may have stayed there with commits of its own, although the tree counts as settled.
+    // A clone in the tree may have commits that were never copied back, even if all else was.
     clones: { folders: repositories.clones, mode: request.kind },
     skipped: repositories.skippedClones,
     agreed: syncState.git,
@@ -56,7 +56,7 @@ export async function bringGitObjects(round: Round, situation: Situation): Promi
 function areGitChangesHeld({ syncState }: Round, { reasonToHoldAll }: Situation): boolean {
   if (reasonToHoldAll === null) return false;
   if (reasonToHoldAll === 'restored' || reasonToHoldAll === 'rebase') return true;
-  // What an earlier round was to bring home does not depend on the jobs of this one.
+  // Commits that an earlier round failed to copy back are not held because of this round's jobs.
   return !syncState.facts.hasPendingGitChanges;
 }
 

@@ -42,7 +42,6 @@ import { decideNamedBuild } from './named-build.ts';
 export interface Outputs {
   /** The files that were to come and could not be written here, and why. */
   readonly unplaced: ReadonlyMap<string, Exclude<PlacingResult, true>>;
-  /** The globs that match no file. */
   readonly unmatched: readonly string[];
   /** The files that did not come since a folder above them is a link here, each with that link. */
   readonly belowLinks: ReadonlyMap<string, string>;

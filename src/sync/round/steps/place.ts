@@ -38,7 +38,6 @@ import { renameFiles } from '../comparing/renaming.ts';
 export interface PlacedFiles {
   /** The paths that could not be placed here, and those that changed while they were sent. */
   readonly unplaced: Unplaced;
-  /** The paths at which the tree has changed. */
   readonly sent: readonly string[];
   /** The paths that could not be placed there, with the reason. */
   readonly unplacedThere: Unplaced;
@@ -110,7 +109,8 @@ async function placeThere(
     round.report.countAsSent({ files: sender.filesWithContent, bytes: sender.progress.bytes });
   });
 
-  // A file is sent as it is when read, so only the agreed state has what was placed.
+  // A file may change between the scan and its sending. The agreed state has the version that was
+  // really sent.
   const placed = new Map(result.sent.map((path) => [path, round.syncState.agreed.get(path)]));
   await relinkThere(
     round.tree,
@@ -131,7 +131,10 @@ function placedOn(side: EndpointName, { states, scans }: Situation, placed: Plan
   };
 }
 
-/** A file that could not be withdrawn stays in the tree, and does not keep a job from starting. */
+/**
+ * A file that could not be deleted from the tree now counts as the tree's own, and does not keep a
+ * job from starting.
+ */
 function leaveAsTreesOwn(
   { syncState }: Round,
   result: SendResult,
@@ -212,7 +215,7 @@ function refuseIfMissing(
     );
   }
   for (const [path, code] of unplaced) {
-    // The command that would mend another user's path must be able to run. It gets a notice.
+    // A path of another user only gets a notice, since this command may be the one that repairs it.
     if (code === CHANGED_MEANWHILE || code === USED_BY_CONTAINER || DENIED.includes(code)) continue;
     const problem = `${shownPath(path)} cannot be written on ${node} (${code})`;
     throw new RoundError('refused', `${problem}; nothing was run. Rename it, ${orLeaveItOut}.`);

@@ -20,7 +20,6 @@ import { CHANGED_MEANWHILE } from '../placing/place-there.ts';
 /** How often the removal of a secret is tried if the file changes meanwhile. */
 const TRIES_MAX = 3;
 
-/** Why a secret is still in the tree. */
 type Obstacle =
   | { readonly kind: 'open' | 'changed' | 'not shelved' }
   | { readonly kind: 'error'; readonly code: string };

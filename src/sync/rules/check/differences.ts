@@ -1,4 +1,3 @@
-// Finds the paths in which two fresh walks differ, and sums them up for people.
 import { firstThatFit, textOfBytes } from '../../../util/index.ts';
 import type {
   DifferenceReason,

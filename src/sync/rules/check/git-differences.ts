@@ -17,7 +17,6 @@ import {
 } from '../git-state.ts';
 import { sideOf } from './differences.ts';
 
-/** What git says of one repository on both sides. */
 export interface Listings {
   readonly here: GitState;
   readonly there: GitState;
@@ -28,7 +27,6 @@ export interface ListedRepository {
   readonly account: RepositoryAccount;
 }
 
-/** What the rounds with a tree have recorded of one repository. */
 export interface RepositoryAccount {
   /** Null if nothing was agreed, or if that is in doubt. */
   readonly agreed: GitState | null;
@@ -76,7 +74,6 @@ function fileOfKey(key: string): string {
   return key === 'stash' ? 'refs/stash' : key;
 }
 
-/** Makes a function that explains why a key has this value there, and another one here. */
 function reasonFinder(
   account: RepositoryAccount,
 ): (key: string, valueThere: string | null) => DifferenceReason | null {

@@ -86,7 +86,6 @@ export interface Claim {
   readonly folder?: string;
 }
 
-/** @returns a function that says whether a claim about a path holds */
 export function proverOf(evidence: Evidence): (claim: Claim, path: string) => boolean {
   // All files of a folder share its claim, and some proofs go through both disks.
   const verdicts = new Map<string, boolean>();

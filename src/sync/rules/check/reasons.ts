@@ -53,7 +53,6 @@ const CLAIMS_OF_UNLISTED: readonly Claim[] = [
   { reason: 'dependency' },
 ];
 
-/** @returns a function that finds the reason for a difference */
 export function judgeOf(
   account: RoundsAccount,
   evidence: Evidence,

@@ -52,7 +52,6 @@ export interface ScannedProject extends ScannedEndpoint {
   isDependencyFolder(ignoredRoot: string): boolean;
 }
 
-/** Limits for the ignored files that one round transfers. */
 export interface Budget {
   readonly bytesMax: number;
   readonly filesMax: number;
@@ -165,7 +164,6 @@ export function scopeOf(
   };
 }
 
-/** The states while paths are still being taken out of `changed`. */
 interface NarrowingStates extends States {
   readonly changed: Set<string>;
 }

@@ -433,10 +433,6 @@ function sideThatProvides(
 const hasSameContentAndTime = (one: MaybeEntry, other: MaybeEntry): boolean =>
   hasSameContent(one, other) && timeOf(one) === timeOf(other);
 
-/**
- * Reads and raises the times that sources will have after a round. It writes new times into the
- * plan.
- */
 export class SourceTimes {
   readonly #states: States;
   readonly #plan: Map<string, MaybeEntry>;

@@ -49,7 +49,6 @@ export const isHeldForItself = (why: HoldReason): boolean =>
 export const isHeldForItsJob = (why: HoldReason): boolean =>
   ['no job', 'cut off', 'abandoned', 'failed try'].includes(why);
 
-/** A job that has run in a tree since the last full round. */
 export interface JobInTree {
   /** A job is interrupted if it was cancelled, timed out or lost. */
   readonly stage: 'running' | 'done' | 'interrupted';
@@ -121,7 +120,6 @@ export interface HeldChanges {
   readonly deleted: readonly string[];
 }
 
-/** The paths whose version there differs from both the agreed one and the one here. */
 export function changedThere({ agreed, here, there, changed }: States): string[] {
   return [...changed].filter((path) => {
     const entry = there.get(path);

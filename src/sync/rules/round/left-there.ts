@@ -41,7 +41,6 @@ export type WhyLeft =
   | 'postponed'
   | 'unknown';
 
-/** Files at or below one path that stayed in the tree for one reason. */
 export interface LeftFiles {
   readonly path: string;
   readonly why: WhyLeft;
@@ -49,7 +48,6 @@ export interface LeftFiles {
   readonly bytes: number;
 }
 
-/** The rules of the project's own scan. */
 interface RulesHere {
   readonly excluded: ReadonlyMap<string, ExclusionReason>;
   leavesOut(path: string, isFolder: boolean): boolean;

@@ -18,7 +18,6 @@ export const isLockfile = (path: string): boolean => LOCKFILE.test(path);
 export const isText = (content: Uint8Array): boolean =>
   content.length <= TEXT_BYTES_MAX && !content.includes(0);
 
-/** The paths to which the words of a command redirect output. */
 export interface Redirected {
   /** The command names these only after `>>`, so it adds lines to them. */
   readonly appended: readonly string[];

@@ -3,7 +3,6 @@ import { nameOf } from '../../../protocol/sync/tree-path.ts';
 import { append } from '../../../util/index.ts';
 import { fileOf, hasSameContent, keptByMove, type MaybeEntry } from './path-states.ts';
 
-/** Gives a key by which a file can be found at its new path. */
 type KeyOf = (path: string, entry: Entry) => string;
 
 const byNameAndFingerprint: KeyOf = (path, entry) => `${nameOf(path)}/${keptByMove(entry)}`;

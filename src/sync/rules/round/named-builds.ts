@@ -88,7 +88,6 @@ const configurationTimes = (
       .map((path) => [path.replace(CONFIGURED, ''), timeOf(entries.get(path))]),
   );
 
-/** The files and links of the node's build folders. */
 export const builtThere = ({ there, unportableRootOf }: RoundScope): string[] =>
   pathsWhere(
     there,

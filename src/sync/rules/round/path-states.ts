@@ -10,7 +10,6 @@ import {
 import { folderOf } from '../../../protocol/sync/tree-path.ts';
 import { differenceSearch, pathSearch } from '../related-maps.ts';
 
-/** What lies at a path. It is undefined if nothing does. */
 export type MaybeEntry = Entry | undefined;
 export type EndpointName = 'here' | 'there';
 

@@ -97,7 +97,6 @@ export interface Reconciled {
   readonly losers: readonly Loser[];
 }
 
-/** The result while it is being made. */
 interface Draft extends Reconciled {
   readonly losers: Loser[];
 }

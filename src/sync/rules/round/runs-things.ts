@@ -44,7 +44,6 @@ export interface RunRules {
 
 type EntryAt = (path: string) => MaybeEntry;
 
-/** Returns those of the changes that would be dangerous if all of them came home. */
 export function changesThatRunThings(
   states: States,
   changes: readonly string[],

@@ -30,7 +30,6 @@ export interface UnsyncedRecords {
   readonly staysBehind: (path: string) => boolean;
 }
 
-/** Finds the records that do not travel in this round. */
 export function unsyncedRecords(
   states: States,
   unsyncedProducts: readonly string[],

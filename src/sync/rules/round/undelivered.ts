@@ -15,9 +15,7 @@ import {
 } from './path-states.ts';
 
 interface RoundEnd {
-  /** What the scans found. */
   readonly states: RoundScope;
-  /** The agreed state after the round. */
   readonly agreed: Entries;
   /** Whether the round has made both endpoints alike at this path. */
   readonly isPlaced: (path: string) => boolean;
