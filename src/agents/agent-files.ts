@@ -1,4 +1,3 @@
-// Reads files that any coding agent keeps, and that may be missing or out of reach.
 import { realpathSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { ifThere, namesIn, NO_ACCESS, textIn } from '../platform/files/if-there.ts';

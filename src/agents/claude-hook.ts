@@ -1,4 +1,3 @@
-// The hook that Claude Code asks before each command of its Bash tool.
 import { join, resolve } from 'node:path';
 import { holdsPath, MS_PER_SECOND } from '../util/index.ts';
 import { system } from '../platform/system/this-system.ts';

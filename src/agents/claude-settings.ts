@@ -1,4 +1,3 @@
-// Reads the permission rules and the sandbox from Claude Code's settings files.
 import { readFileSync, statSync, existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { withoutBom } from '../util/index.ts';

@@ -1,4 +1,3 @@
-// The hook that Codex asks before each command of its shell.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseJson } from '../util/index.ts';

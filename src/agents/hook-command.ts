@@ -1,4 +1,3 @@
-// What the hooks of all agents share: how an event is read, and how it is answered.
 import { readFileSync, writeSync, appendFileSync } from 'node:fs';
 import { messageOf, KIB } from '../util/index.ts';
 import { ifThere, textIn, UNWRITABLE } from '../platform/files/if-there.ts';

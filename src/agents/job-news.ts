@@ -1,5 +1,3 @@
-// Implements the hooks that tell Claude Code when jobs have ended that its tool calls left running
-// in the background.
 import { readFileSync } from 'node:fs';
 import { append, hasCode, isTable, nullOn, parseJson } from '../util/index.ts';
 import { pause, waitUntil } from '../platform/pause.ts';

@@ -1,5 +1,3 @@
-// Parses the shell lines of coding agents, and rewrites heavy ones to `meshwork run --auto` if the
-// effect is the same.
 import { resolve } from 'node:path';
 import {
   isExpandedByShell,

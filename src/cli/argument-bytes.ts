@@ -1,4 +1,3 @@
-// Preserves command-line arguments that are not valid UTF-8, which Node.js would otherwise corrupt.
 import { readFileSync } from 'node:fs';
 import {
   bytesOfLossless,

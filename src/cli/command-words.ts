@@ -1,9 +1,7 @@
-// Separates meshwork's own options from the user's command, as in `meshwork run --on b make -j8`.
 import type { Command, Option } from 'commander';
 
 const TAKES_COMMAND: ReadonlySet<string> = new Set(['run', 'map', 'explain', 'compare']);
 
-/** Whether this command of meshwork is followed by a command of the user. */
 export const takesCommand = (command: Command | undefined): boolean =>
   command !== undefined && TAKES_COMMAND.has(command.name());
 

@@ -1,4 +1,3 @@
-// `meshwork config`: lists, prints and changes the settings of this node.
 import { isDeepStrictEqual } from 'node:util';
 import { cliCommand, isTable } from '../util/index.ts';
 import type { SettingState } from '../client/settings/node-settings.ts';

@@ -1,4 +1,3 @@
-// `meshwork explain`: shows where a command would run and why, and runs nothing.
 import { escapeControls, formatDuration, formatSize, MS_PER_SECOND } from '../util/index.ts';
 import { NAMED, NO_NODE, sentenceOf } from '../jobs/rules/scheduling/route-text.ts';
 import type { ExplainReport, JobSpec } from '../client/types.ts';
@@ -76,7 +75,6 @@ export function explainView(report: ExplainReport): string {
   return lines.join('\n');
 }
 
-/** Where the command would run, and why. */
 function headOf({ error, route, rejected, would_run_on: node }: ExplainReport): string {
   if (error === undefined) return sentenceOf(route) === NAMED ? `Runs on ${node}` : route;
 

@@ -1,4 +1,3 @@
-// Reports a command that has thrown, or whose words could not be parsed.
 import { type Command, CommanderError } from 'commander';
 import { MeshError, messageOf, withSequel } from '../util/index.ts';
 import { type SeparatedWords, wantsJson } from './command-words.ts';

@@ -1,4 +1,3 @@
-// Declares the options of `run`, `map` and `explain`.
 import { type Command as Program, Option } from 'commander';
 import { PRIORITY_MAX, RETRIES_MAX } from '../protocol/limits.ts';
 import { type CliContext, collect } from './command-context.ts';
@@ -46,7 +45,6 @@ export interface JobOptions extends SyncOptions {
   readonly record?: boolean;
 }
 
-/** A call of `run` or `shell`, with its options. */
 export interface JobCall extends CliContext {
   readonly options: JobOptions;
 }

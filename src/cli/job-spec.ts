@@ -1,4 +1,3 @@
-// Checks the options and the user's command, and turns them into a job's specification.
 import { isAbsolute, resolve } from 'node:path';
 import { homedir } from 'node:os';
 import {

@@ -61,7 +61,6 @@ export async function runCli(argv: readonly string[], entryPoints: EntryPoints):
   return reportOutputError() ?? invocation.exitCode;
 }
 
-/** The program with the options that all commands have, but without a command yet. */
 function bareProgram(invocation: Invocation): CliCommand {
   // The first line is the version alone, as scripts expect it.
   const version = `${VERSION}\ncommit ${COMMIT}, protocol ${PROTOCOL}`;

@@ -1,4 +1,3 @@
-// `meshwork setup`: has a coding agent hand its heavy commands to meshwork, or takes that back.
 import { dirname } from 'node:path';
 import { Argument } from 'commander';
 import { escapeControls, MeshError, cliCommand, nothingChanged } from '../util/index.ts';

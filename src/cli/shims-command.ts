@@ -1,4 +1,3 @@
-// `meshwork shims`: makes the shims, and prints the code by which a shell puts them first in its PATH.
 import { Argument } from 'commander';
 import { MeshError } from '../util/index.ts';
 import type { CliCommand, CliContext } from './command-context.ts';

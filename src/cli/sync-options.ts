@@ -1,4 +1,3 @@
-// Declares and checks the options that say how a project's files travel with a job.
 import { resolve } from 'node:path';
 import type { Command as Program } from 'commander';
 import type { SyncSpec } from '../client/types.ts';

@@ -1,4 +1,3 @@
-// Verifies the hash chain of the audit log, even while a daemon is appending to it.
 import { pause } from '../platform/pause.ts';
 import { type AuditCheck, checkAudit } from '../mesh/audit/audit-chain.ts';
 import type { Home } from '../settings/home-paths.ts';

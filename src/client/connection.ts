@@ -1,4 +1,3 @@
-// One socket to the daemon: how it is opened, and how requests meet their answers.
 import { connect } from 'node:net';
 import { availableParallelism } from 'node:os';
 import { dirname } from 'node:path';

@@ -1,5 +1,3 @@
-// Finds the daemon of a MESHWORK_HOME, starts one (detached, or through the system's service
-// manager), or stops it.
 import { spawn, type StdioOptions } from 'node:child_process';
 import { closeSync, existsSync, openSync, readFileSync, rmSync } from 'node:fs';
 import { homedir } from 'node:os';

@@ -202,7 +202,7 @@ export class JobSession {
     if (!connection.closed) throw error;
     if (this.#id !== null) return this.#id;
 
-    // Later jobs of its batch need the new daemon all the same.
+    // Connect again anyway, since the later jobs of a batch need the new daemon.
     if (connection.canReconnect) ignoreFailure(this.#link.reconnect());
     throw error;
   }

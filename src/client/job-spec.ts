@@ -1,5 +1,3 @@
-// Makes what a job's specification has in every client: defaults, variables, locks, and
-// the name of the submitter.
 import { availableParallelism, getPriority } from 'node:os';
 import { type MeshError, nothingRun, splitAtEquals, withoutShims } from '../util/index.ts';
 import {
@@ -19,7 +17,7 @@ export type JobTemplate = Omit<JobSpec, 'command'>;
 type TemplateOptions = Pick<JobSpec, 'cwd' | 'env' | 'submitter'> &
   Partial<Omit<JobTemplate, 'requires' | 'sync'>> & {
     readonly requires: Partial<Requirements>;
-    /** Null: the project's files don't travel. */
+    /** Null if the project's files are not sent. */
     readonly sync: Partial<SyncSpec> | null;
   };
 
@@ -39,7 +37,7 @@ const SENDS_PROJECT: SyncSpec = {
   clean: false,
 };
 
-/** What a command inherits that only this process knows. */
+/** The resource limits and niceness that the command inherits. Only this process knows them. */
 export function callersContext(): Pick<JobSpec, 'context'> {
   const limits = callersLimits();
   const niceness = getPriority();

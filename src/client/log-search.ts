@@ -1,4 +1,3 @@
-// Searches the output of a job, as `grep --byte-offset --context` searches a file.
 import { stripVTControlCharacters } from 'node:util';
 import { createContext, runInContext } from 'node:vm';
 import { KIB, MeshError, messageOf, NEWLINE, systemCodeOf } from '../util/index.ts';
@@ -29,7 +28,6 @@ const MATCHING = 'texts.map((text) => text.search(pattern))';
 
 export interface SearchTerms {
   readonly pattern: RegExp;
-  /** How many lines before and after each match are given, too. */
   readonly contextLines: number;
 }
 
@@ -83,7 +81,6 @@ export function patternOf(text: string, option: string): RegExp {
 
 /** Takes output piece by piece, and gives the lines that match, with the lines around them. */
 export class LogSearch {
-  /** The variables of the script that matches. */
   readonly #globals: { pattern: RegExp; texts: readonly string[] };
   readonly #contextLines: number;
   /** The beginning of a line whose end has not come yet. */

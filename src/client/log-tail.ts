@@ -1,4 +1,3 @@
-// Finds where the last lines of a job's output begin, without reading all of it.
 import { hasCode, KIB, NEWLINE, PastEndError } from '../util/index.ts';
 import type { ApiClient } from './api-client.ts';
 import type { LogsRequest } from './logs.ts';

@@ -34,7 +34,6 @@ export interface LogsIo {
   readonly signal?: AbortSignal;
 }
 
-/** A byte range of the output that the log no longer has. */
 export interface Gap {
   readonly from: number;
   readonly to: number;

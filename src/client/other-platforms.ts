@@ -1,4 +1,3 @@
-// Finds the nodes that get none of this machine's commands, only because of their platform.
 import { sharesJobs } from './nodes.ts';
 import type { ApiClient, NodeReport } from './types.ts';
 

@@ -1,4 +1,3 @@
-// Finds what takes room on this node, and removes what is spare. It needs no room and no daemon.
 import { existsSync, realpathSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';

@@ -1,4 +1,3 @@
-// Lets systemd or launchd start this node's daemon, and records how that service was installed.
 import { hash } from 'node:crypto';
 import { chmodSync, mkdirSync, rmSync } from 'node:fs';
 import { delimiter, dirname } from 'node:path';

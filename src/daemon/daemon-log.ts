@@ -1,4 +1,3 @@
-// The daemon's log file, with rotation by size and a rate limit for each kind of line.
 import pino from 'pino';
 import { type LogFields, type Logger, RecentMap } from '../util/index.ts';
 import { RotatingFile } from '../platform/storage/rotating-file.ts';

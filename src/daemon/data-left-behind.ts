@@ -1,6 +1,3 @@
-// Reports or removes the data that this node and the others store for each other, when this node
-// leaves its mesh.
-
 import {
   formatSize,
   MeshError,

@@ -1,4 +1,3 @@
-// What the daemon tells `doctor`, whose checks run in the client's process.
 import type { NodeId } from '../util/index.ts';
 import { isOwnHost, type Mesh, targetOf } from '../mesh/index.ts';
 import { permissionAdvice } from '../mesh/rules/missing-links/cause-texts.ts';

@@ -238,7 +238,7 @@ export class LocalNode {
     return {
       submit: ({ spec }, streams, onEvent, parent, environment) => {
         this.#requireRoomForJob();
-        // The network may be back since the last check, and then the job waits for links.
+        // If the network has come back since the last check, the job must wait for the new links.
         if (spec.batch === undefined) this.#services.mesh().checkAddresses();
         const specHere = this.#withCwdHere(parent?.job ?? null, spec);
         return originJobs.submit(specHere, streams, onEvent, parent, environment);

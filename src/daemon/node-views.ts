@@ -1,4 +1,3 @@
-// Describes the nodes of the mesh for placement and for `meshwork status`.
 import { formatSize, ID_CHARS_SHOWN, type NodeId } from '../util/index.ts';
 import type { NodeView, UnseenMember } from '../jobs/rules/scheduling/candidate.ts';
 import { isSshUrl } from '../platform/ssh.ts';

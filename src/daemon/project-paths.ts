@@ -1,4 +1,3 @@
-// Finds the project, and the paths in it, that a user means by what was typed.
 import { basename, dirname, join, relative, resolve } from 'node:path';
 import { bytesOfText, type ErrorCode, holdsPath, MeshError } from '../util/index.ts';
 import { userFiles, whenResponsive } from '../platform/files/user-files.ts';

@@ -1,4 +1,3 @@
-// Answers the requests of clients that are about projects and their trees.
 import type { AttemptJournal, TriesByHand, TrackStore } from '../jobs/index.ts';
 import type { ThisNode } from '../mesh/index.ts';
 import type { ApiResults } from '../protocol/control-reports.ts';

@@ -1,4 +1,3 @@
-// Carries out `meshwork secrets`: shows or changes what was decided about a project's secrets.
 import { resolve } from 'node:path';
 import { bytesOfText, escapeControls, MeshError, namesOf, textOfBytes } from '../util/index.ts';
 import { isAgentCredential } from '../commands/rules/environment/variable-tables.ts';

@@ -1,5 +1,3 @@
-// Carries out `meshwork workspaces check`: finds the nodes that have a tree of a project, and has
-// each tree checked.
 import { err, type NodeId, type Result } from '../util/index.ts';
 import type { ThisNode } from '../mesh/index.ts';
 import { nodeNamed } from '../mesh/rules/node-lookup.ts';

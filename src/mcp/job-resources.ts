@@ -1,4 +1,3 @@
-// Jobs as MCP resources, which a user picks in the client to show them to the model.
 import { KIB, MeshError } from '../util/index.ts';
 import type { JobRecord } from '../client/types.ts';
 import type { DaemonApi, DaemonConnection } from './daemon-connection.ts';
@@ -22,7 +21,6 @@ interface Resource {
   readonly description: string;
 }
 
-/** Offers jobs as MCP resources, each at a fixed address. */
 export class JobResources {
   readonly template = {
     uriTemplate: `${JOB_URI_PREFIX}{job_id}`,

@@ -115,7 +115,6 @@ export async function serveTools(tools: readonly Tool[], options: ServeOptions) 
   };
 }
 
-/** The calls of tools that have no result yet. */
 class RunningCalls {
   readonly #calls = new Set<Promise<CallToolResult>>();
   readonly #ending = new AbortController();

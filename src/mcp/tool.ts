@@ -1,4 +1,3 @@
-// How an MCP tool is declared, and how its arguments are checked.
 import { z } from 'zod';
 import {
   err,
@@ -76,7 +75,6 @@ export interface Tool {
   readonly run: (args: unknown, context: CallContext) => Promise<ToolResult>;
 }
 
-/** What all calls of one server share. */
 export interface ServerContext {
   readonly connection: DaemonConnection;
   readonly directory: WorkingDirectory;

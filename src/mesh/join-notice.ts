@@ -1,4 +1,3 @@
-// What a user is told after this node has joined a mesh.
 import type { TrustedNode } from './rules/trust/trust-set.ts';
 import type { Role } from '../protocol/mesh/trust.ts';
 import type { Config } from '../settings/config-schema.ts';

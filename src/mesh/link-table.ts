@@ -178,7 +178,6 @@ export class LinkTable {
     return after;
   }
 
-  /** Whether this machine's addresses have changed since the last link; null before the first. */
   hasMovedSinceLink(id: NodeId): boolean | null {
     return this.#knownAddresses.hasMovedSinceLink(id);
   }

@@ -1,4 +1,3 @@
-// Carries out what a user asks about one other member: `revoke`, `promote`, and a new link to it.
 import { cliCommand, MeshError, type NodeId, nothingChanged } from '../util/index.ts';
 import type { PromoteReport, RevokeReport } from '../protocol/control-reports.ts';
 import type { Revoke, UnsignedGrant } from '../protocol/mesh/trust.ts';

@@ -1,4 +1,3 @@
-// The notices that a user gets about the mesh, such as of a membership that ends soon.
 import { DAY_MS, type NodeId, cliCommand } from '../util/index.ts';
 import { adminsOf, type TrustSet } from './rules/trust/trust-set.ts';
 

@@ -10,7 +10,6 @@ import {
   type VersionedNode,
 } from './rules/upgrade-advice.ts';
 
-/** What is needed of the mesh. */
 interface Members {
   readonly trust: TrustSet;
   readonly load: Load;

@@ -1,4 +1,3 @@
-// The addresses of this machine, and those of them that this node announces.
 import { networkInterfaces } from 'node:os';
 import { ifThere } from '../platform/files/if-there.ts';
 import { ADDRESSES_MAX } from '../protocol/mesh/membership.ts';

@@ -1,10 +1,8 @@
 import { namesOf, type NodeId, cliCommand, nothingChanged } from '../util/index.ts';
 import { adminsOf, type TrustSet } from './rules/trust/trust-set.ts';
 
-/** What the checks below need of a mesh. */
 interface NamedMembers {
   readonly trust: TrustSet;
-  /** The name that a node has now. */
   nameOf(node: NodeId): string;
 }
 

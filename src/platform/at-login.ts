@@ -1,4 +1,3 @@
-// Runs a script of `sh` with the environment of a login, whatever the account's shell is.
 import { quoteArgument } from '../util/index.ts';
 
 /**

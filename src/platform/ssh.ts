@@ -1,4 +1,3 @@
-// Parses ssh destinations, builds ssh's command line, and explains its failures.
 import { existsSync } from 'node:fs';
 import { isIPv6 } from 'node:net';
 import { stripVTControlCharacters } from 'node:util';

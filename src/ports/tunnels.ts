@@ -50,7 +50,6 @@ interface TunnelsOptions {
   readonly admit: (asked: Destination) => readonly LoopbackHost[] | null;
 }
 
-/** Manages all TCP connections that are tunnelled over links for jobs, in both directions. */
 export class Tunnels {
   readonly #options: TunnelsOptions;
   readonly #byNode = new Map<NodeId, Map<string, Entry>>();

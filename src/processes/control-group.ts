@@ -1,4 +1,3 @@
-// One control group of Linux (cgroup v2). `control-groups.ts` decides where the groups lie.
 import { readdirSync, rmdirSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { type Logger, tryOrWarn } from '../util/index.ts';

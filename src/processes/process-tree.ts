@@ -94,8 +94,8 @@ interface Scan {
 }
 
 /**
- * Whether only its own variables can tell if a process is of a job. Others are not waited for, since
- * on a busy machine some program is always starting.
+ * Whether the process may belong to the job, which only its own variables can show. A scan waits
+ * for the variables of no other process, since on a busy machine some program is always starting.
  */
 function mayHaveLeftJob(
   { ppid, sid }: ProcessRow,
@@ -105,7 +105,7 @@ function mayHaveLeftJob(
   // macOS tells no sessions, but gives each orphan to init.
   if (!system.hasProc) return ppid === 1;
   if (ppid === process.pid || sid <= 1) return false;
-  // A job has its sessions to itself, so the variables of a session's leader speak for all in it.
+  // A session belongs to one job at most, so its leader's variables decide for all its processes.
   const ofLeader = environmentOf(sid) ?? '';
   return ofLeader === '' || carriesCookie(ofLeader, attempt);
 }
@@ -137,7 +137,7 @@ export class ProcessTree {
   }
 
   /**
-   * As `scan`, for a job that has no process up to this pid. That is quick if it has no later one.
+   * Like `scan`, if the job has no process up to this pid. It is quick if no later pid is in use.
    * @returns null if the pids don't tell which processes are later
    */
   async scanAfter(pid: number): Promise<ProcessRow[] | null> {
@@ -156,7 +156,9 @@ export class ProcessTree {
     return null;
   }
 
-  /** A job in which no process is found is over, so that result must not rest on a bad moment. */
+  /**
+   * A job without processes counts as over, so an empty scan is repeated if it may have missed one.
+   */
   async #scanUntilCertain(fromPid?: number, toPid?: number): Promise<ProcessRow[]> {
     const untilMs = performance.now() + EXEC_MS_MAX;
     for (let pollMs = 1; ; pollMs = Math.min(pollMs * 2, POLL_MS_MAX)) {

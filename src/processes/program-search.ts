@@ -22,7 +22,6 @@ export interface Program {
 
 export const failed = (message: string): NotStarted => ({ kind: 'failed', message });
 
-/** Tells the result of a step that could not go on from what the step was to make. */
 export const isNotStarted = (result: Program | NotStarted): result is NotStarted =>
   'kind' in result;
 

@@ -91,7 +91,7 @@ export type Runner = Omit<
   | 'close'
 >;
 
-/** What a runner has kept from an earlier daemon, and a runner of this daemon would not have. */
+/** How a runner that an earlier daemon started differs from one that this daemon would start. */
 export type RunnerDifference = 'login or service' | 'groups';
 
 export interface ClientOptions {
@@ -164,7 +164,7 @@ export class RunnerClient {
     });
   }
 
-  /** Changes whenever attempts may have been lost, so not when an idle runner is replaced. */
+  /** Changes whenever attempts may have been lost. Replacing an idle runner does not change it. */
   get instance(): string {
     return this.#hello?.instance ?? '';
   }

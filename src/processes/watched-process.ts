@@ -1,4 +1,3 @@
-// Waits for the end of a process, which need not be a child of this one.
 import type { ChildProcess } from 'node:child_process';
 import { messageOf } from '../util/index.ts';
 import { ifThere } from '../platform/files/if-there.ts';

@@ -1,4 +1,3 @@
-// The command line and the environment with which a daemon is started.
 import type { Home } from './home-paths.ts';
 
 /**

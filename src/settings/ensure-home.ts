@@ -1,5 +1,3 @@
-// Creates MESHWORK_HOME, and checks that a node can use it without harm to itself or to the user's
-// files.
 import { accessSync, constants, existsSync, mkdirSync, statfsSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { explainingFaults, fullDiskText } from '../platform/files/file-fault.ts';

@@ -1,4 +1,3 @@
-// Finds MESHWORK_HOME, a node's data folder, and names the files in it.
 import { existsSync } from 'node:fs';
 import { isAbsolute, join, resolve } from 'node:path';
 import envPaths from 'env-paths';

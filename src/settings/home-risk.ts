@@ -1,4 +1,3 @@
-// Finds out whether another account could replace MESHWORK_HOME through a folder above it.
 import { realpathSync, type Stats, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { ifThere, NO_ACCESS, textIn } from '../platform/files/if-there.ts';

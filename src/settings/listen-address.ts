@@ -1,4 +1,3 @@
-// Binds the address of the setting `listen`, for good or as a trial.
 import { once } from 'node:events';
 import { createServer, type Server } from 'node:net';
 import type { DialAddress } from '../protocol/mesh/membership.ts';

@@ -1,4 +1,3 @@
-// Changes settings of config.toml, and leaves the user's other lines as they are.
 import {
   fchmodSync,
   fchownSync,

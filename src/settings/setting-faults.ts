@@ -1,4 +1,3 @@
-// Explains a wrong or unknown setting: where it was given, what is accepted, and what may be meant.
 import type { z } from 'zod';
 import { editDistance, shortened } from '../util/index.ts';
 import { type Table, valueAt } from './toml-file.ts';

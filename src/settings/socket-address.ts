@@ -1,4 +1,3 @@
-// Checks that the path of a socket in MESHWORK_HOME is short enough for the system.
 import { system } from '../platform/system/this-system.ts';
 import { MeshError } from '../util/index.ts';
 

@@ -1,4 +1,3 @@
-// Reads meshwork's settings files, which are TOML, and says where one has a fault of syntax.
 import { constants, fstatSync, openSync, readFileSync } from 'node:fs';
 import { parse as parseToml, TomlError } from 'smol-toml';
 import { closing } from '../platform/files/descriptors.ts';

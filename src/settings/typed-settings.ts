@@ -1,4 +1,3 @@
-// Reads the keys and values that a user gives to `meshwork config`.
 import { MeshError } from '../util/index.ts';
 import { configSchema, SETTINGS } from './config-schema.ts';
 import { KNOWN_SETTINGS, parseTexts } from './load-config.ts';

@@ -1,5 +1,3 @@
-// The interface that `meshwork setup` needs for each coding agent: planned changes to files, and a
-// test of the hook.
 import { MS_PER_SECOND } from '../../util/index.ts';
 
 /** How long a hook or a shell may take when setup tests it. */

@@ -1,4 +1,3 @@
-// What users add themselves: the settings of agents that `meshwork setup` does not change.
 import { basename } from 'node:path';
 import { stablePath } from '../../platform/service/lasting-path.ts';
 

@@ -1,4 +1,3 @@
-// Tries out whether a command of Claude Code's shell would go through a shim.
 import { readFileSync, rmSync, mkdtempSync, writeFileSync } from 'node:fs';
 import { join, basename } from 'node:path';
 import { execa } from 'execa';

@@ -1,4 +1,3 @@
-// The setup of Claude Code: a link to meshwork's plugin, and on request its status line.
 import {
   existsSync,
   lstatSync,

@@ -1,4 +1,3 @@
-// Reads Codex's `config.toml`, and keeps the table of meshwork's MCP server in it.
 import { isDeepStrictEqual } from 'node:util';
 import { parse, TomlError } from 'smol-toml';
 import { err, ok, type Result, withoutBom } from '../../util/index.ts';

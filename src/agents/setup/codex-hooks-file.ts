@@ -1,4 +1,3 @@
-// Reads Codex's `hooks.json`, and keeps meshwork's hook in it.
 import { hash } from 'node:crypto';
 import type { JSONPath } from 'jsonc-parser';
 import { err, isTable, ok, type Result } from '../../util/index.ts';

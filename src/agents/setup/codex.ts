@@ -1,4 +1,3 @@
-// The setup of Codex: meshwork's hook in its `hooks.json`, and the MCP server in its `config.toml`.
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

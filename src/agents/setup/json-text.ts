@@ -1,4 +1,3 @@
-// Edits JSON settings files in place, and keeps their comments and formatting.
 import {
   applyEdits,
   createScanner,

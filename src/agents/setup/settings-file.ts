@@ -1,5 +1,3 @@
-// Plans and applies changes to the settings files of coding agents, with a backup copy and a way to
-// undo them.
 import {
   chmodSync,
   copyFileSync,

@@ -1,5 +1,3 @@
-// The logic of `meshwork setup`: which coding agents it knows, how it applies its changes, and how
-// it tests them.
 import { readlinkSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { findExecutable } from '../../platform/machine/path-scan.ts';
@@ -22,7 +20,6 @@ const TRIAL_COMMAND = 'ninja -C planted-by-meshwork';
 interface SetupOptions {
   readonly env: NodeJS.ProcessEnv;
   readonly packageFolder: string;
-  /** The arguments of `meshwork` that start the MCP server. */
   readonly serverArgs?: readonly string[];
   /** Whether Claude Code's status line shows the slots of this machine. */
   readonly wantsStatusLine?: boolean;

@@ -1,4 +1,3 @@
-// Creates the folder of shims: scripts that send heavy calls to meshwork.
 import { hash } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, symlinkSync } from 'node:fs';
 import { basename, dirname, isAbsolute, join } from 'node:path';

@@ -1,4 +1,3 @@
-// The code by which bash, zsh and fish put the shims first in their PATH.
 import { fillScript, quoted, SHIM_FOLDER_PREFIX } from '../../util/index.ts';
 import { system } from '../../platform/system/this-system.ts';
 import START_FISH from './start.fish' with { type: 'text' };

@@ -1,4 +1,3 @@
-// `meshwork add`: looks at a machine through ssh, has it added or updated, and undoes that if it fails.
 import {
   countOf,
   isNodeName,

@@ -1,4 +1,3 @@
-// What `meshwork add` does with a machine that is no member of this mesh yet.
 import { cliCommand, MeshError, ID_CHARS_SHOWN, type NodeId } from '../../util/index.ts';
 import { formatSshUrl } from '../../platform/ssh.ts';
 import type { JoinReport, NodeReport, StatusReport } from '../../client/types.ts';

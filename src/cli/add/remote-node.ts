@@ -50,7 +50,6 @@ export function remoteNode(ssh: SshSession, host: string, survey: MachineSurvey)
   return {
     command,
     status: async () => (await command(['status'])) as StatusReport,
-    /** Copies this process's package to the machine, beside an earlier one. */
     async unpack(cliPath: string): Promise<void> {
       const tar = packOwnPackage(cliPath, join(ssh.folder, 'package'));
       const script = `rm -rf ${unpackFolder} && mkdir -p ${unpackFolder} && tar -xzof - -C ${unpackFolder}`;

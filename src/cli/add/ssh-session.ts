@@ -1,4 +1,3 @@
-// The calls of ssh and ssh-keygen that `meshwork add` makes.
 import { spawnSync, type ChildProcess } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';

@@ -1,4 +1,3 @@
-// Keeps how to take back each thing that `meshwork add` has done on the other machine.
 import { fileFault } from '../../platform/files/file-fault.ts';
 import { messageOf, withSequel } from '../../util/index.ts';
 
@@ -21,7 +20,6 @@ export class UndoSteps {
     this.#steps.unshift({ what, act });
   }
 
-  /** Adds a step that runs after all others. */
   addAsLast(what: string, act: UndoStep['act']): void {
     this.#steps.push({ what, act });
   }

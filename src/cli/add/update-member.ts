@@ -1,4 +1,3 @@
-// What `meshwork add` does with a machine that is a member of this mesh already.
 import { MeshError, cliCommand, nothingChanged } from '../../util/index.ts';
 import { formatSshUrl } from '../../platform/ssh.ts';
 import type { NodeReport, StatusReport } from '../../client/types.ts';

@@ -1,4 +1,3 @@
-// `meshwork attach`: follows a running job, and forwards keys to it.
 import { cliCommand, MeshError, nullOn } from '../../util/index.ts';
 import type { ApiClient, JobRecord, Steered } from '../../client/types.ts';
 import { SHELL_COMMAND } from '../../jobs/rules/run-object.ts';
@@ -11,7 +10,6 @@ import { notYetText, stateText } from '../jobs/jobs-view.ts';
 import { LEAVE_KEYS } from './leave-keys.ts';
 import { followJob } from './follow-job.ts';
 
-/** How often a job that does not run yet is looked at. */
 const RECHECK_MS = 200;
 
 export function addAttachCommand(program: CliCommand): void {

@@ -1,4 +1,3 @@
-// Shows the output of a running job for `attach`, and passes the user's keys on to it.
 import { randomUUID } from 'node:crypto';
 import type { Readable } from 'node:stream';
 import { type ErrorCode, hasCode, MeshError, messageOf, TerminalModes } from '../../util/index.ts';

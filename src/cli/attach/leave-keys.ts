@@ -1,5 +1,3 @@
-// The keys by which the user leaves a job, which then runs on.
-
 export const LEAVE_KEYS = 'Ctrl-P Ctrl-Q';
 const CTRL_P = 0x10;
 const CTRL_Q = 0x11;

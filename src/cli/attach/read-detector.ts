@@ -1,4 +1,3 @@
-// Finds out when a job's command wants keys.
 import { MeshError, TokenBucket } from '../../util/index.ts';
 import { pause, waitUpTo } from '../../platform/pause.ts';
 import type { Steer } from './steering.ts';

@@ -1,4 +1,3 @@
-// `meshwork shell`: starts a shell as a job on another node, and attaches to it.
 import { homedir } from 'node:os';
 import { basename } from 'node:path';
 import type { Command } from 'commander';

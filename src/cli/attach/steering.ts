@@ -1,4 +1,3 @@
-// Sends requests that steer a running command, such as keys and the size of its window.
 import { type ErrorCode, hasCode, messageOf } from '../../util/index.ts';
 import type { Steered, Steering } from '../../client/types.ts';
 import { printError } from '../output/print.ts';

@@ -1,4 +1,3 @@
-// Ctrl-Z for a command that runs as a job.
 import { waitUpTo } from '../../platform/pause.ts';
 import { type Steer, steerOrWarn } from './steering.ts';
 

@@ -1,4 +1,3 @@
-// How the help is laid out, and what a user is told after a wrong command line.
 import { type Command, type CommanderError, Help, type HelpConfiguration } from 'commander';
 
 /**
@@ -128,7 +127,6 @@ export const DAILY_HELP = `Usage: meshwork COMMAND
 
 const isHarmless = (word: string): boolean => !NEVER_SUGGESTED.has(word);
 
-/** Says what is wrong with a command line, and what may have been meant. */
 export function usageErrorText(
   { code, message }: CommanderError,
   command: Command | undefined,

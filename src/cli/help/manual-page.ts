@@ -1,4 +1,3 @@
-// Makes the manual page from the declarations of the commands.
 import type { Command } from 'commander';
 import { CliCommand } from '../command-context.ts';
 

@@ -1,4 +1,3 @@
-// The list of commands that `init` compares, and how the user changes it.
 import { realpathSync } from 'node:fs';
 import { relative } from 'node:path';
 import { inFolder } from '../../client/project/candidate-lines.ts';

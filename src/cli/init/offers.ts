@@ -1,4 +1,3 @@
-// Offers the settings of a project that gain something at a cost, if comparisons speak for them.
 import type { ComparedRun, Comparison } from '../../client/compare/comparison.ts';
 import { platformOf, platformsOfMesh } from '../../client/other-platforms.ts';
 import {

@@ -1,4 +1,3 @@
-// Asks the daemon where a command would run, and words that for `init`.
 import type { Comparison } from '../../client/compare/comparison.ts';
 import type { ExplainReport } from '../../client/types.ts';
 import { cliCommand, namesOf, quoteWord } from '../../util/index.ts';

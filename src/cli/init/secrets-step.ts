@@ -1,4 +1,3 @@
-// Asks about all undecided secrets of the project in one question.
 import type { SecretsReport } from '../../client/types.ts';
 import { cliCommand } from '../../util/index.ts';
 import { decideAll, decideEach } from '../project/deciding.ts';

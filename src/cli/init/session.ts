@@ -1,4 +1,3 @@
-// What the steps of `init` share: the daemon, the project, and the way to tell and ask the user.
 import {
   describeChange,
   saveChange,

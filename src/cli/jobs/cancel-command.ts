@@ -1,4 +1,3 @@
-// `meshwork cancel`: ends jobs of the mesh, from any node.
 import type { ApiClient, JobRecord, StatusReport } from '../../client/types.ts';
 import { runObjectOf, shownRun } from '../../jobs/rules/run-object.ts';
 import { err, errorCodeOf, escapeControls, messageOf, ok, type Result } from '../../util/index.ts';

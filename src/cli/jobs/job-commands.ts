@@ -1,4 +1,3 @@
-// Lists the jobs of the mesh, or waits for the end of one, from any node.
 import { MeshError } from '../../util/index.ts';
 import { allJobs } from '../../client/all-jobs.ts';
 import { requireNode } from '../../client/nodes.ts';

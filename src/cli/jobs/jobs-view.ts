@@ -1,5 +1,3 @@
-// Formats the table that `meshwork jobs` prints, and the texts for a job's state and age that other
-// commands share.
 import {
   escapeControls,
   formatDuration,
@@ -70,7 +68,6 @@ export function jobsView(
   return lines.join('\n');
 }
 
-/** The table, and below it the ports of the jobs. */
 function tableLines(
   jobs: readonly ListedJob[],
   nowMs: number,
@@ -151,10 +148,6 @@ const fittedTo = (
     fitted(some, columns, { charsMin: isLastTry ? 1 : COMMAND_CHARS_MIN, kept: 'start' }),
   );
 
-/**
- * How many first characters of these ids to show: enough to tell them apart, and at least
- * ID_CHARS_MIN.
- */
 export function idCharsOf(ids: readonly string[]): number {
   const sorted = [...ids].sort();
   let chars = ID_CHARS_MIN;

@@ -1,4 +1,3 @@
-// `meshwork logs`: prints the output of a job, as it was written or as JSON Lines.
 import { MeshError, cliCommand } from '../../util/index.ts';
 import type { ApiClient, JobRecord, LogStream } from '../../client/types.ts';
 import { withApi, type CliContext } from '../command-context.ts';

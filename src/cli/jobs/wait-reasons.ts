@@ -1,4 +1,3 @@
-// Tells the user of `wait` why the job does not run, or why nothing is heard of it.
 import type { ApiClient, JobRecord } from '../../client/types.ts';
 import { printDimError, printError } from '../output/print.ts';
 import { DaemonAwayReporter } from '../run/daemon-away.ts';

@@ -1,4 +1,3 @@
-// Tells the user of `map` and `run --on all` what the batch waits for.
 import { escapeControls, MS_PER_SECOND } from '../../util/index.ts';
 import {
   awaitedNodeText,

@@ -1,4 +1,3 @@
-// Fills the placeholders of `map`, in the words of a command or in a shell line.
 import { basename, dirname } from 'node:path';
 import { LineTemplate } from '../../commands/rules/shell/line-template.ts';
 

@@ -1,4 +1,3 @@
-// Writes and reads the file of `map --joblog`.
 import { closeSync, fstatSync, ftruncateSync, openSync, readFileSync, writeSync } from 'node:fs';
 import { constants } from 'node:os';
 import {

@@ -1,4 +1,3 @@
-// Reads the arguments of `map` from stdin, one per line or separated by NUL bytes.
 import type { Readable } from 'node:stream';
 import { TextDecoder } from 'node:util';
 import { markedEncoding } from '../../platform/files/saved-text.ts';

@@ -1,4 +1,3 @@
-// Runs the jobs of one `map`, and prints their output.
 import type { Halt } from '../../client/batch/halt.ts';
 import { EXIT_MESHWORK, mapExitCode } from '../run/exit-code.ts';
 import type { CommandTemplate, Item } from './command-template.ts';
@@ -22,7 +21,6 @@ import { UnknownItems } from './unknown-items.ts';
 
 export const PARALLEL_MAX = 1024;
 const PROGRESS_MS = 250;
-/** How many characters of a job's argument are shown in messages about that job. */
 const NAME_CHARS_MAX = 200;
 
 export interface MapPlan {
@@ -58,11 +56,9 @@ export class MapBatch {
   /** The last error that was printed for all the items that have it. */
   #lastAbsence: string | null = null;
   #hasNoArguments = true;
-  /** How many jobs were cancelled before they began. */
   #cancelledUnbegun = 0;
   #lostUpdate: string | undefined;
   readonly #takenSlots = new Set<number>();
-  /** The signal that has ended the batch. */
   #signal: string | null = null;
 
   constructor(api: BatchApi, plan: MapPlan, spool: Spool) {
@@ -240,7 +236,6 @@ export class MapBatch {
         if (run.job_id !== null || run.reason !== 'cancelled') sink.end(run);
       }
     } catch {
-      // The reader of the output has gone, as in `map … | head`.
       this.end('SIGPIPE');
     }
 

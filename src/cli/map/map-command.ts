@@ -1,5 +1,3 @@
-// `meshwork map`: runs a command once for each argument, as GNU parallel does, with the jobs spread
-// over the mesh.
 import { parseHalt } from '../../client/batch/halt.ts';
 import type { JobSpec } from '../../client/types.ts';
 import { connectAloud } from '../run/daemon-away.ts';

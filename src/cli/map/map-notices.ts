@@ -1,4 +1,3 @@
-// Keeps the notices that many jobs of one `map` share from flooding stderr.
 import { printError } from '../output/print.ts';
 
 /** How many different notices are counted. Further ones are printed with each job. */

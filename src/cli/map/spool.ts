@@ -1,4 +1,3 @@
-// Keeps the output of the jobs of a batch until it is their turn to be printed.
 import { closeSync, mkdtempSync, openSync, readSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -270,7 +269,6 @@ export class SpooledOutput {
   }
 }
 
-/** Buffers the output of one job until it is that job's turn to be printed. */
 export class SpooledJob implements JobOutput {
   readonly stdout: SpooledOutput;
   readonly stderr: SpooledOutput;

@@ -1,4 +1,3 @@
-// `meshwork audit`: finds out whether somebody has changed the audit log.
 import { countOf } from '../../util/index.ts';
 import { askDaemon, type CliCommand, type CliContext, type Connect } from '../command-context.ts';
 import { printAnswer } from '../output/print.ts';

@@ -1,4 +1,3 @@
-// `meshwork doctor`: looks for faults, and changes nothing.
 import { escapeControls, ID_CHARS_SHOWN } from '../../util/index.ts';
 import type { Check } from '../../client/types.ts';
 import type { CliCommand, CliContext, Examine } from '../command-context.ts';

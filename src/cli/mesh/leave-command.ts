@@ -1,4 +1,3 @@
-// `meshwork leave`: takes this node out of its mesh, and removes the node if that is asked for.
 import { constants, copyFileSync, existsSync } from 'node:fs';
 import { hasCode, MeshError, cliCommand, withSequel } from '../../util/index.ts';
 import { bringDown, installedService } from '../../client/daemon-control.ts';

@@ -1,4 +1,3 @@
-// The commands that change one member of the mesh: `rename`, `promote`, `revoke` and `drain`.
 import { existsSync } from 'node:fs';
 import {
   escapeControls,

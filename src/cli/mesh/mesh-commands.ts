@@ -1,4 +1,3 @@
-// Declares the commands for the daemon and its mesh, and carries out `up` and `down`.
 import { Option } from 'commander';
 import { countOf, MeshError, cliCommand } from '../../util/index.ts';
 import { bringDown, ensureDaemon, stopService } from '../../client/daemon-control.ts';

@@ -1,4 +1,3 @@
-// `meshwork invite` and `meshwork join`, by which a machine becomes a member.
 import {
   DAY_MS,
   durationMs,

@@ -1,4 +1,3 @@
-// `meshwork restart`: ends the daemon and starts the next one, which takes over its jobs.
 import { utimesSync } from 'node:fs';
 import {
   MeshError,

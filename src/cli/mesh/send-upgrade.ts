@@ -1,4 +1,3 @@
-// Offers the package that runs here to one other node, sends it, and waits for what became of it.
 import { randomUUID } from 'node:crypto';
 import { cliCommand, messageOf, MS_PER_SECOND, type NodeId, VERSION } from '../../util/index.ts';
 import { pause } from '../../platform/pause.ts';
@@ -20,7 +19,6 @@ const RESULT_MS_MAX = 240_000;
 
 type Send = (step: UpgradeStep) => Promise<UpgradeResult>;
 
-/** The package that runs here. */
 export interface OwnPackage {
   readonly build: string;
   /** Packs it when a node first asks for it. */

@@ -1,5 +1,3 @@
-// `meshwork service`: installs, shows and removes the systemd or launchd service that starts the
-// daemon.
 import { Option } from 'commander';
 import {
   MeshError,

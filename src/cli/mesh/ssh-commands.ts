@@ -1,5 +1,3 @@
-// `meshwork add` and `meshwork link`, by which machines that ssh reaches become nodes and stay
-// linked.
 import { connect } from 'node:net';
 import { once } from 'node:events';
 import {

@@ -1,4 +1,3 @@
-// Gets the token of `meshwork join` from the command line or from stdin.
 import type { Readable } from 'node:stream';
 import { cliCommand, nothingChanged } from '../../util/index.ts';
 

@@ -1,5 +1,3 @@
-// Checks the options of `meshwork up`, and compares them with the settings of a daemon that already
-// runs.
 import { MeshError, NODE_NAME_CHARS_MAX, nothingChanged, splitAtEquals } from '../../util/index.ts';
 import { mergedFlags, optionsIn } from '../../client/daemon-control.ts';
 import type { SettingsReport } from '../../client/types.ts';

@@ -1,4 +1,3 @@
-// Collects the output of a command for `--json`, which prints it only at the end.
 import { HeadAndTail, MIB } from '../../util/index.ts';
 import type { RunReport } from '../../client/run-reports.ts';
 import { shownRun } from '../../jobs/rules/run-object.ts';
@@ -11,7 +10,6 @@ const JSON_HEAD_BYTES_MAX = 12 * MIB;
 
 const JSON_TAIL_BYTES_MAX = 4 * MIB;
 
-/** Collects one stream for `--json`, in bounded memory. */
 export class JsonOutput extends HeadAndTail {
   constructor() {
     super(JSON_HEAD_BYTES_MAX, JSON_TAIL_BYTES_MAX);

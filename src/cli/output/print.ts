@@ -1,5 +1,3 @@
-// Writes to stdout and stderr for the command line: text and JSON, with escaping and detection of
-// write errors.
 import { writeSync } from 'node:fs';
 import { Socket } from 'node:net';
 import {

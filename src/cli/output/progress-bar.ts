@@ -1,4 +1,3 @@
-// Shows how far a batch or a transfer has come.
 import { formatDuration, MS_PER_SECOND } from '../../util/index.ts';
 import type { Progress } from '../../client/batch/batch.ts';
 import { system } from '../../platform/system/this-system.ts';

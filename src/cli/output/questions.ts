@@ -1,4 +1,3 @@
-// Asks the person at the terminal before a command changes something.
 import { once } from 'node:events';
 import { system } from '../../platform/system/this-system.ts';
 import { MeshError } from '../../util/index.ts';

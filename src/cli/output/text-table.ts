@@ -1,4 +1,3 @@
-// Lays out tables and wrapped text for a terminal, by the display width of their characters.
 import { firstThatFit, sumOf } from '../../util/index.ts';
 import { eastAsianWidth } from 'get-east-asian-width';
 
@@ -127,7 +126,6 @@ const PLAIN = /^[\u0020-\u007E]*$/;
 /** Created on first use, because creating it takes as long as laying out the rest of a table. */
 let segmenter: Intl.Segmenter | null = null;
 
-/** How many cells of a terminal a text without control characters takes. */
 export function displayWidth(text: string): number {
   if (PLAIN.test(text)) return text.length;
   return sumOf(charactersOf(text), cellsOf);

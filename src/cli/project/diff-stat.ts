@@ -1,5 +1,3 @@
-// `meshwork diff --stat`: sums up a job's patches with a line for each file, as `git diff --stat`
-// does.
 import { countOf, escapeControls, largestOf, sumOf } from '../../util/index.ts';
 import type { DiffFile } from '../../client/types.ts';
 import { cutCell, displayWidth, type Paint } from '../output/text-table.ts';

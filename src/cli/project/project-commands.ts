@@ -1,4 +1,3 @@
-// The commands for projects and their copies: `workspaces`, `unmark` and `secrets`.
 import {
   countOf,
   escapeControls,
@@ -177,7 +176,6 @@ async function unmarkCommand(context: CliContext, id: string): Promise<void> {
   printAnswer(context, report, ['the command may run on other nodes again']);
 }
 
-/** How many names may be typed at once. */
 const NAMES_MAX = 64;
 
 function refuseEmptyNameOrTooMany(names: readonly string[], noun: string): void {

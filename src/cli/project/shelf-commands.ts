@@ -97,7 +97,7 @@ export async function undoCommand(
   const undo = (withOthers: boolean): Promise<ApplyReport> =>
     askDaemon(connect, 'undo', { ...selection, cwd: currentFolder(), with_others: withOthers });
 
-  // A user who names no job means all that came home last.
+  // Without a job's name, the user means all the changes that were copied back last.
   const report = await undo(yes || words.length === 0).catch(async (error: unknown) => {
     if (!hasCode(error, 'shared_changes')) throw error;
     await agreeToOthers(error, json);

@@ -1,4 +1,3 @@
-// The texts that `diff`, `undo` and `apply` print for people.
 import { escapeControls, cliCommand, pathWord, withShortIds } from '../../util/index.ts';
 import type { ApplyReport, Changes, DiffFile } from '../../client/types.ts';
 import type { Colour, Paint } from '../output/text-table.ts';

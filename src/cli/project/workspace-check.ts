@@ -1,5 +1,3 @@
-// `meshwork workspaces check`: asks the daemon to check this project's trees, and prints each
-// difference with its reason.
 import { countOf, escapeControls, formatSize } from '../../util/index.ts';
 import { currentFolder } from '../../platform/files/current-folder.ts';
 import type {

@@ -136,7 +136,9 @@ export async function refusalOf(result: JobHandle['result']): Promise<string | n
   }
 }
 
-/** Whether a refused command lacks a tool here, and elsewhere only the user's word on secrets. */
+/**
+ * Whether a refused command lacks a tool here, and elsewhere only the user's decision on secrets.
+ */
 export async function waitsForSecrets(api: ApiClient, spec: JobSpec): Promise<boolean> {
   const report = await api.call('explain', { spec }).catch(nullIfRefused);
   const codes = report?.rejected.map(({ reasons }) => reasons[0]?.code) ?? [];
@@ -189,7 +191,7 @@ async function runAndLearn(connect: Connect, spec: JobSpec, options: JobOptions)
   const seconds = (performance.now() - startedMs) / MS_PER_SECOND;
 
   const busyShare = exitCode === 0 && seconds >= LONG_WORK_S ? await watching : null;
-  // Nobody sees what is typed at a terminal, so any pause may have been a question.
+  // Input at a terminal can't be seen here, so any pause may have been a wait for the user.
   if (busyShare === null || (isatty(0) && busyShare < 1)) return exitCode;
   const report = { spec, seconds, busy_share: busyShare };
   await askInTime(connect, (api) => api.call('ran_long', report)).catch(nullIfRefused);

@@ -1,4 +1,3 @@
-// Prints what a job changed: which files came back, and which stayed on other nodes.
 import { existsSync, realpathSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import {

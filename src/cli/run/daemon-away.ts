@@ -1,4 +1,3 @@
-// Tells the user that a command waits for this machine's daemon, and how to leave.
 import { MS_PER_SECOND } from '../../util/index.ts';
 import type { CliContext, Connect } from '../command-context.ts';
 import { printDimError } from '../output/print.ts';

@@ -1,4 +1,3 @@
-// The exit codes of `run` and `map`, and how this process ends after a signal.
 import { closeSync } from 'node:fs';
 import type { RunReport, StopSignal } from '../../client/types.ts';
 import { ifThere } from '../../platform/files/if-there.ts';

@@ -1,4 +1,3 @@
-// Runs the job of `run` or `shell` to its end, and reports that end: to people, or as JSON.
 import { fstatSync } from 'node:fs';
 import type { Readable } from 'node:stream';
 import { shownRun } from '../../jobs/rules/run-object.ts';

@@ -1,5 +1,3 @@
-// Prints the notices of a running job between its output, without garbling the display of a
-// full-screen program.
 import { MS_PER_SECOND, TerminalModes } from '../../util/index.ts';
 import { printDimError, printError, writeTo } from '../output/print.ts';
 import type { OutStream } from '../output/screen.ts';
@@ -167,7 +165,6 @@ export class LinkReporter {
 }
 
 interface Watch {
-  /** Limits the reports to one of the two kinds. */
   readonly only?: 'reach' | 'notices';
   /** Gets each question to the daemon as it is asked. The answer is null if there is none. */
   readonly onAsked?: (answer: Promise<JobRecord | null>) => void;

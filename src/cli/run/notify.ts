@@ -1,5 +1,3 @@
-// `--notify`: rings the terminal's bell, and shows a desktop notification if possible, when a long
-// command ends.
 import { escapeControls, formatDuration, MS_PER_SECOND } from '../../util/index.ts';
 import { askDaemon, type Connect } from '../command-context.ts';
 import { commandText } from '../argument-bytes.ts';

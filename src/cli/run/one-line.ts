@@ -19,7 +19,7 @@ export const isTerse = (options: JobOptions): boolean =>
 export const inOneLine = (remarks: readonly string[]): string =>
   escapeControls(remarks.join('; ').replaceAll(/\s+/g, ' '));
 
-/** Who has typed `cargo test` would take a bare `--local` for a flag of cargo. */
+/** Names the whole command, since a user who typed `cargo test` would pass `--local` to cargo. */
 const withCommandBeforeFlags = (text: string): string =>
   text
     .replaceAll(

@@ -1,4 +1,3 @@
-// Reports failures of meshwork itself, as opposed to those of a command, and gives their exit codes.
 import { errorCodeOf, messageOf, stackOf, systemCodeOf } from '../../util/index.ts';
 import { refusalReport } from '../../client/run-reports.ts';
 import { EXIT_MESHWORK } from './exit-code.ts';

@@ -1,4 +1,3 @@
-// Decides which job `run` submits: the command itself, or the job of a split run around it.
 import { resolve } from 'node:path';
 import { askSplitOffer, withSplitNotices } from '../../split/offer-requests.ts';
 import { splitJobOf } from '../../split/split-job.ts';

@@ -27,7 +27,6 @@ export interface JobInput {
   readonly terminal: JobTerminal | null;
 }
 
-/** Submits a job whose output and notices are printed as they come. */
 export class RelayedJob {
   readonly handle: JobHandle;
   readonly input: JobInput;

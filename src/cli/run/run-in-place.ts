@@ -1,5 +1,3 @@
-// Runs a command without a job: as a child with the environment, terminal and streams of this
-// process.
 import { once } from 'node:events';
 import { spawn, type StdioOptions } from 'node:child_process';
 import { availableParallelism } from 'node:os';

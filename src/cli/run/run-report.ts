@@ -1,4 +1,3 @@
-// Prints the end of a job for the user: notices, errors, and the summary of where it ran.
 import { escapeControls, formatDuration, cliCommand } from '../../util/index.ts';
 import { lastRemedyOf } from '../../jobs/rules/node-away-text.ts';
 import { firstSentenceOf } from '../../jobs/rules/scheduling/route-text.ts';
@@ -85,13 +84,11 @@ function cancellationOf({ error, reason, executed_on: node }: RunObject): string
 interface ReportContext {
   readonly spec: JobSpec;
   readonly options: JobOptions;
-  /** Whether this process has ended the job. */
   readonly wasEndedHere: boolean;
   /** This node's name, for the summary of where the command ran; null if no summary is shown. */
   readonly ownName: Promise<string | null> | null;
 }
 
-/** Prints the end of a job that ran whole. */
 export async function reportToPeople(
   api: ApiClient,
   run: RunObject,
@@ -172,8 +169,8 @@ export const ownNameOf = (api: ApiClient): Promise<string | null> =>
   api.call('settings', {}).then(({ name }) => name, nullIfRefused);
 
 /**
- * Says where a command ran that nobody asked to send away; null if it ran here. Without this, what
- * it did to that machine would be looked for on this one.
+ * Says on which node a command ran that was offloaded automatically; null if it ran here. Otherwise
+ * the user would look for its effects on the wrong machine.
  */
 async function ranThereText(api: ApiClient, result: RunObject): Promise<string | null> {
   const { executed_on: node } = result;
@@ -209,7 +206,7 @@ export function summaryOf(result: RunObject, ownName: string | null): string | n
   return `${endOf(result)} ${where} ${when}${waitsOf(result)}${attempt}${savingOf(result)}${causeOf(result)}`;
 }
 
-/** The user expects a command to run here for these causes, or a notice has told of both tries. */
+/** These causes need no explanation: the user expects them, or a notice has told of both tries. */
 const EXPECTED_CAUSES: ReadonlySet<string> = new Set([
   'asked',
   'bound',
@@ -219,7 +216,7 @@ const EXPECTED_CAUSES: ReadonlySet<string> = new Set([
   'no_other_node',
   'second_try',
 ]);
-/** Nobody asks why a shorter run was not offloaded. */
+/** A shorter run gets no explanation of why it was not offloaded, since nobody would ask. */
 const EXPLAINED_MS_MIN = 1000;
 
 /** Why a command was not offloaded, such as `: tower has no pnpm`, or ''. */

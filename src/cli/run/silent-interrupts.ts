@@ -25,7 +25,7 @@ export class Presses {
   }
 }
 
-/** Nobody says that the silent node is back if the job has left it, or if this daemon is replaced. */
+/** No event reports that a node is back once the job has left it, or the daemon was replaced. */
 const tellsOfReach = (event: JobEvent): event is Extract<JobEvent, { kind: 'state' }> =>
   event.kind === 'state' &&
   (event.away !== undefined || event.state === 'queued' || event.node === null);
@@ -103,7 +103,7 @@ export class SilentInterrupts {
     this.#plan();
   }
 
-  /** Keys that are typed at a silent node don't count, since people try Enter when nothing moves. */
+  /** Keys typed while the node is silent don't count, since people try Enter when nothing moves. */
   onKeys(keys: Uint8Array): void {
     if (this.#silentSinceMs === null) this.#hasGotKeys ||= keys.some((key) => key !== CTRL_C);
     this.#isUnanswered ||= keys.includes(CTRL_C);

@@ -1,5 +1,3 @@
-// Connects the user's terminal to a job's pseudo-terminal: raw mode, keys, signals, window size and
-// job control.
 import { spawnSync } from 'node:child_process';
 import { PassThrough } from 'node:stream';
 import { isatty } from 'node:tty';
@@ -63,8 +61,8 @@ interface JobControls {
   readonly steer: Steer;
   readonly resize: (size: TerminalSize) => void;
   /**
-   * Called after three quick Ctrl-C, or after one that a check's silent node does not get. If it is null,
-   * Ctrl-C only goes to the job.
+   * Called after three quick Ctrl-C, or after one if the job is a check whose node is silent. If it
+   * is null, Ctrl-C only goes to the job.
    */
   readonly cancel: ((signal: StopSignal) => void) | null;
   /** Called when the user types LEAVE_KEYS. If it is null, those keys go to the job. */
@@ -80,7 +78,6 @@ interface JobControls {
 export class JobTerminal {
   /** Whether the user has cancelled the job by Ctrl-C. */
   hasEndedJob = false;
-  /** The keys that the user types, as the stream for the job's stdin. */
   readonly keys = new PassThrough();
   readonly stty = ownSttyWords();
   readonly #isShell: boolean;

@@ -1,4 +1,3 @@
-// `run --trace`: shows how long each step of a job took.
 import {
   escapeControls,
   formatDuration,
@@ -36,7 +35,6 @@ export async function traceOf(
   return record?.trace;
 }
 
-/** A table of each step that took place, with its duration and details. */
 export function traceView(trace: JobTrace, result: RunObject, wholeMs: number): string {
   // The daemon's steps cover the time from when it receives the job until it has recorded the end.
   const inDaemon = stepsInDaemon(trace, result);

@@ -1,4 +1,3 @@
-// Tells the user why a job does not run yet.
 import { escapeControls, MS_PER_SECOND } from '../../util/index.ts';
 import type { SessionEvent, StateEvent } from '../../client/job-session.ts';
 import { LinkReporter, printLinkNews, showNotice, wasShown, type WayOut } from './live-notices.ts';
@@ -70,7 +69,9 @@ export class WaitLine {
     }, QUEUED_DELAY_MS).unref();
   }
 
-  /** Prints a notice, unless this line has said the same, as it may of a folder that hangs. */
+  /**
+   * Prints a notice, unless this line has shown the same text, as it may for a folder that hangs.
+   */
   onNotice(notice: string): void {
     showNotice(notice, this.#shownText.includes(notice) ? () => undefined : this.#print);
   }
@@ -83,7 +84,7 @@ export class WaitLine {
     hideProgress();
   }
 
-  /** The earlier reason no longer holds. */
+  /** Removes the line, since the earlier reason to wait no longer holds. */
   #onDaemonAway(event: StateEvent): void {
     this.clear();
     this.#linkReporter.onEvent(event);

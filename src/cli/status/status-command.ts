@@ -1,4 +1,3 @@
-// `meshwork status`: shows the nodes and their jobs, once or every second.
 import { hasCode, nullOn, cliCommand } from '../../util/index.ts';
 import { mismatchWith } from '../../client/connection.ts';
 import { requireNode } from '../../client/nodes.ts';

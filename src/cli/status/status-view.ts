@@ -1,4 +1,3 @@
-// Formats the table of nodes that `meshwork status` prints.
 import { escapeControls, cliCommand, ID_CHARS_SHOWN, sumOf } from '../../util/index.ts';
 import type { JobRecord, NodeReport, StatusReport } from '../../client/types.ts';
 import { listedCommand } from '../../jobs/rules/part-title.ts';

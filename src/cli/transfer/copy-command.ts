@@ -13,7 +13,6 @@ import { type CliCommand, type CliContext, withApi } from '../command-context.ts
 import { printError, printJson } from '../output/print.ts';
 import { type CopyOutcome, startCopyProcess } from './copy-process.ts';
 
-/** One side of a copy. */
 interface Place {
   /** Null for this machine. */
   readonly node: NodeReport | null;

@@ -1,4 +1,3 @@
-// Runs copy.sh at one end of a copy: as a job on a node, or here as a child process.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import type { Readable } from 'node:stream';
@@ -20,7 +19,6 @@ export interface CopyOutcome {
   readonly lines: readonly string[];
 }
 
-/** The running sender or receiver of a copy. */
 interface CopyProcess {
   /** Never rejects. */
   readonly done: Promise<CopyOutcome>;

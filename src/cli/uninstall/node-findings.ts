@@ -1,5 +1,3 @@
-// What `meshwork uninstall` finds in a node: work that would be lost, and what other nodes keep of
-// it.
 import { formatSize, cliCommand, ID_CHARS_SHOWN } from '../../util/index.ts';
 import { heldChangesTexts } from '../../protocol/sync/only-copies.ts';
 import { uncheckedWork } from '../../client/home-paths.ts';

@@ -11,7 +11,6 @@ import { backupOf, fileChange, type Entry } from '../../agents/setup/settings-fi
 import { agentClients } from '../../agents/setup/setup.ts';
 
 export interface Trace {
-  /** A description of the item for the user. */
   readonly what: string;
   /** May give a text, or a promise of one, that tells the user what was done. */
   readonly remove: () => unknown;

@@ -1,5 +1,3 @@
-// `meshwork uninstall`: shows all that meshwork has made on this machine and for it elsewhere,
-// asks, and removes it.
 import { existsSync, rmSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { escapeControls, messageOf, nothingChanged, nullOn, cliCommand } from '../../util/index.ts';

@@ -1,8 +1,6 @@
-// Says what the unfinished jobs of a batch wait for.
 import { countOf } from '../../util/index.ts';
 import type { StateEvent } from '../job-session.ts';
 
-/** What was last heard of one unfinished job. */
 export interface JobNews {
   /** Null if the daemon has said nothing yet. */
   readonly event: StateEvent | null;

@@ -15,7 +15,7 @@ import type { StopSignal } from '../types.ts';
  * memory.
  */
 const WINDOW_MAX = 20_000;
-/** How often held-back items and slow jobs are looked at, since time alone changes their lot. */
+/** How often held-back items and slow jobs are checked, since no event says when they are due. */
 const CHECK_MS = 250;
 
 export interface BatchPlan<T, O extends JobOutput> extends JobSource<T, O> {

@@ -50,7 +50,6 @@ interface Item extends GroupMember {
   readonly io: GroupMember['io'] & Partial<Pick<JobIo, 'stdin'>>;
   readonly estimateMs: number;
   spec: JobSpec;
-  /** True if the item is submitted as a job of its own. */
   isAlone: boolean;
   isCancelled: boolean;
   /** The job that runs the item; null while the item has not been sent. */
@@ -63,7 +62,7 @@ interface SentJob {
   /** Whether the job is a group. It becomes false if the group's last item turns out to be slow. */
   isGroup: boolean;
   /**
-   * A job holds a slot while it is `starting` or `running`, and none while its changes come home.
+   * A job holds a slot while `starting` or `running`, but not while its changes are copied back.
    */
   stage: 'waiting' | 'starting' | 'running' | 'returning';
   /** When the stage began. Absent while the daemon examines the job. */
@@ -76,7 +75,7 @@ const charsOf = ({ command }: JobSpec): number =>
 const isLongInItsStage = ({ sinceMs }: SentJob): boolean =>
   sinceMs !== undefined && performance.now() - sinceMs > LONG_MS;
 
-/** The state of a job does not tell whether its files are on their way there or home. */
+/** The state of a job does not tell whether its files are being sent or copied back. */
 function stageAfter(before: SentJob['stage'], state: JobState): SentJob['stage'] {
   if (state === 'running') return 'running';
   const hasRun = before === 'running' || before === 'returning';

@@ -119,7 +119,6 @@ export class GroupFollower<M extends GroupMember> {
     return this.isCountKnown ? this.#members.at(-1) : this.#members[0];
   }
 
-  /** The handlers that receive the output and events of the one job that runs the whole group. */
   get io(): Omit<JobIo, 'stdin' | 'onGroupEvent'> {
     return {
       onStdout: this.#stdout.write,

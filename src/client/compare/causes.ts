@@ -1,4 +1,3 @@
-// Lists what is known to differ between this machine and a node whose run has differed.
 import { signsOfLackIn } from '../../jobs/rules/tries/signs-of-lack.ts';
 import { cliCommand, namesOf } from '../../util/index.ts';
 import type { SecretsReport } from '../types.ts';

@@ -1,4 +1,3 @@
-// Runs one command on other nodes and then here, and says whether they agree.
 import { compareRuns, type Difference } from '../../jobs/verdict/compare-runs.ts';
 import { isUnchanged } from '../../protocol/sync/changes.ts';
 import { namesOf, type NodeId } from '../../util/index.ts';

@@ -1,4 +1,3 @@
-// Decides before a comparison whether it may run, and on which nodes.
 import { homedir } from 'node:os';
 import { nothingRun } from '../../util/index.ts';
 import { requireNode } from '../nodes.ts';

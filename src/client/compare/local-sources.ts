@@ -1,4 +1,3 @@
-// Finds which sources a command has changed in the project's own folder, where no round watches it.
 import { createHash } from 'node:crypto';
 import { createReadStream } from 'node:fs';
 import { lstat, readlink } from 'node:fs/promises';

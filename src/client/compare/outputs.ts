@@ -1,4 +1,3 @@
-// Reads from the outputs of compared runs how their tests have ended, and where they part.
 import { skippedTestsIn } from '../../commands/rules/test-summaries.ts';
 import { bounded, sumOf } from '../../util/index.ts';
 import type { ComparedRun } from './comparison.ts';

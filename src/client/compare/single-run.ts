@@ -1,4 +1,3 @@
-// Runs the command of a comparison once, as a job, and gathers what is compared of it.
 import { stripVTControlCharacters } from 'node:util';
 import type { Run } from '../../jobs/verdict/compare-runs.ts';
 import { HeadAndTail, MeshError, MIB } from '../../util/index.ts';

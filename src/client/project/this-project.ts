@@ -1,4 +1,3 @@
-// The project that `init` makes ready: its folder, its lines, and the changes of its settings.
 import { appendFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { classListsWith, type MachineLists } from '../../commands/rules/classes/class-lists.ts';

@@ -1,4 +1,3 @@
-// Finds the flags and variables that win over a setting of config.toml, or add to it.
 import { cliCommand } from '../../util/index.ts';
 import type { Config } from '../../settings/config-schema.ts';
 import { optionsIn } from '../../settings/daemon-flags.ts';

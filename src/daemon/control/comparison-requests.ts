@@ -1,4 +1,3 @@
-// The daemon's answers to `compare`, whose runs are ordinary jobs of `src/client/compare`.
 import type { ReasonToStay } from '../../commands/rules/reasons-to-stay.ts';
 import type { PreparedJob, TrackStore } from '../../jobs/index.ts';
 import { trackedSpecOf } from '../../jobs/rules/tries/first-try.ts';

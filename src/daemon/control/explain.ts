@@ -36,7 +36,7 @@ const ANSWER_MS_MAX = 2000;
 const PENDING_MAX = 1024;
 /** How often to decide again while links to more nodes are expected. */
 const RECHECK_MS = 100;
-/** The reasons against a node that end with a decision on secrets, or when the node is back. */
+/** Reasons against a node that go away once the user decides on secrets, or the node is back. */
 const MAY_END: readonly Reason['code'][] = ['secrets', 'state', 'unreachable', 'draining'];
 
 type Candidate = ExplainReport['candidates'][number];

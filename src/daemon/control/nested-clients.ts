@@ -1,4 +1,3 @@
-// What a client may ask of the daemon if it runs inside a job.
 import type { JobId } from '../../util/index.ts';
 import { ASK_YOUR_USER } from '../../commands/rules/secrets/secret-files.ts';
 import type { ParentJob } from '../../jobs/index.ts';

@@ -1,4 +1,3 @@
-// Helpers that build the lines of `meshwork doctor`: a pass, a fault or a piece of advice.
 import type { Check } from '../../protocol/doctor.ts';
 
 export type Finding = Omit<Check, 'node'>;

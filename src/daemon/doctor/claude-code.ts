@@ -1,4 +1,3 @@
-// `doctor`'s check of the MCP server in the settings of Claude Code.
 import { existsSync, lstatSync } from 'node:fs';
 import { join } from 'node:path';
 import { cliCommand, messageOf } from '../../util/index.ts';

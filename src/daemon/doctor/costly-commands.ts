@@ -1,4 +1,3 @@
-// `doctor`'s advice on what costs this machine most time: commands that stay, or run here again.
 import type { ApiClient } from '../../client/api-client.ts';
 import { environmentOf, jobTemplateOf } from '../../client/job-spec.ts';
 import { nullIfRefused } from '../../client/run-reports.ts';

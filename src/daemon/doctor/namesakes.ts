@@ -1,4 +1,3 @@
-// How `doctor` tells members of one name apart, and what it advises about them.
 import { sameNameNotices } from '../../mesh/same-names.ts';
 import type { Check, DoctorReport, PeerFindings } from '../../protocol/doctor.ts';
 import type { LinkCause } from '../../protocol/mesh/link-causes.ts';

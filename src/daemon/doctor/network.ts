@@ -1,4 +1,3 @@
-// `doctor`'s checks of this machine's network: its port, mDNS, `--peer`, and the permission of macOS.
 import { tryConnect } from '../../platform/try-connect.ts';
 import { cliCommand, OPEN_MDNS_ADVICE, quoteWord } from '../../util/index.ts';
 import type { DialAnswer, DoctorReport } from '../../protocol/doctor.ts';

@@ -1,4 +1,3 @@
-// `doctor`'s checks of each peer's link, version, clock, load and acceptance of jobs.
 import { formatDuration, messageOf, VERSION } from '../../util/index.ts';
 import { system } from '../../platform/system/this-system.ts';
 import type { Check, DoctorReport, PeerFindings } from '../../protocol/doctor.ts';

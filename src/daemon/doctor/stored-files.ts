@@ -1,4 +1,3 @@
-// `doctor`'s checks of the settings files, MESHWORK_HOME, the audit log and limits.
 import { accessSync, constants, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { countOf, messageOf, cliCommand, quoteWord, UNLIMITED } from '../../util/index.ts';

@@ -1,5 +1,3 @@
-// `doctor --try`: runs a few small real jobs on each node, to test files, exit codes, stdin,
-// terminals and `cancel`.
 import {
   chownSync,
   existsSync,

@@ -1,5 +1,5 @@
-// `doctor`'s advice on the scripts of this folder's project that only their names call checks or
-// builds. Each stays here until it has computed, unless the project's `[classes]` list it.
+// `doctor`'s advice on the project's scripts that count as checks or builds only by their names.
+// Each runs locally until a run has shown that it does real work, unless `[classes]` lists it.
 import { join } from 'node:path';
 import { namedLinesOf } from '../../client/project/candidate-lines.ts';
 import { EXAMINED_MAX, readLine } from '../../client/project/project-lines.ts';

@@ -1,4 +1,3 @@
-// Finds the work trees of the git repository in which a folder lies.
 import { basename, dirname, join, resolve } from 'node:path';
 import { repositoryAt } from '../../platform/files/repository.ts';
 import { SmallFileReader } from '../../platform/files/small-file-reader.ts';

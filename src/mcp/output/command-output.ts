@@ -1,4 +1,3 @@
-// What an MCP tool knows of one of its commands while that runs.
 import { awayText, awayAfter } from '../../jobs/rules/node-away-text.ts';
 import type { NodeAway, JobEvent } from '../../client/types.ts';
 import type { JobOutput } from '../../client/batch/batch-job.ts';

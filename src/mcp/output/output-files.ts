@@ -1,4 +1,3 @@
-// The files on this machine that hold a whole output, of which a result shows only the ends.
 import { closeSync, mkdirSync, openSync, readdirSync, renameSync, rmSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { MeshError, MIB, sumOf } from '../../util/index.ts';

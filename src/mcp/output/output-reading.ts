@@ -1,4 +1,3 @@
-// Reads a piece of a job's output for a tool's result, and waits for some if there is none yet.
 import { MIB, NEWLINE } from '../../util/index.ts';
 import { offsetOfTail } from '../../client/log-tail.ts';
 import type { Gap, LogsIo } from '../../client/logs.ts';
@@ -38,7 +37,6 @@ export interface ReadQuery {
   readonly signal: AbortSignal;
 }
 
-/** What a result shows of a job's output. */
 export interface Piece {
   readonly job: string;
   /** The attempt that wrote it. */

@@ -1,4 +1,3 @@
-// Searches a job's output for `job_output`, as far as one result can show what is found.
 import { firstThatFit, MS_PER_SECOND } from '../../util/index.ts';
 import {
   type FoundLine,
@@ -25,14 +24,12 @@ interface ShownLine {
   readonly text: string;
 }
 
-/** What one read of the output has found. */
 interface Searched extends Pick<Piece, 'job' | 'attempt' | 'hasEnded' | 'gaps'> {
   readonly lines: readonly ShownLine[];
   /** Whether all output so far was searched. */
   readonly isThrough: boolean;
   /** Where the next search begins: before an unfinished last line, to which the job may yet add. */
   readonly searchedUpTo: number;
-  /** The offset after the last byte that was read. */
   readonly readUpTo: number;
 }
 

@@ -1,4 +1,3 @@
-// Builds the MCP result of a batch (`parallel_execute`) within the size that clients accept.
 import { addCount, countOf, firstThatFit, messageOf, sumOf, totalOf } from '../../util/index.ts';
 import { awayText, silenceText } from '../../jobs/rules/node-away-text.ts';
 import { shownRun } from '../../jobs/rules/run-object.ts';

@@ -1,4 +1,3 @@
-// Describes a job for the MCP tools, and names it as an MCP resource.
 import { listedCommand } from '../../jobs/rules/part-title.ts';
 import type { JobRecord } from '../../client/types.ts';
 import {

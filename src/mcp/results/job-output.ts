@@ -1,5 +1,3 @@
-// The result of the MCP tool `job_output`: how a job stands, a piece of its output, and the one call
-// that is worth making next.
 import { hasCode, KIB, MeshError } from '../../util/index.ts';
 import { readPartTitle, WHOLE_RUN } from '../../jobs/rules/part-title.ts';
 import type { OwnProgram } from '../../split/split-job.ts';

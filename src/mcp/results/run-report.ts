@@ -1,5 +1,3 @@
-// Builds the MCP result of one command within the size that clients accept, cutting output where
-// necessary.
 import { countOf, formatSize, sumOf } from '../../util/index.ts';
 import { NO_CHANGES } from '../../protocol/sync/changes.ts';
 import { shownRun } from '../../jobs/rules/run-object.ts';
@@ -48,7 +46,6 @@ export interface JobOutcome {
   readonly stderr: OutputCapture;
 }
 
-/** What the result of a call depends on besides its jobs. */
 export interface ResultTerms {
   /** The size of the whole result, as JSON. */
   readonly charsMax: number;

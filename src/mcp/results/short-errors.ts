@@ -1,4 +1,3 @@
-// Keeps a result with `isError` so short that clients show it whole.
 import type { Changes } from '../../client/types.ts';
 import type { Client } from '../callers/clients.ts';
 import { brief, briefChanges } from './brief-fields.ts';

@@ -1,5 +1,3 @@
-// Makes output safe and short enough for a model: escapes control characters, and cuts text to a
-// size within JSON.
 import { escapeControls, firstIndexWhere, firstThatFit } from '../../util/index.ts';
 
 export type JsonDocument = Readonly<Record<string, unknown>>;
@@ -47,7 +45,6 @@ export const textCharsUpTo = (text: string, enough: number): number =>
 
 export const escapeDeep = <T>(value: T): T => mapTexts(value, escaped);
 
-/** Changes each text within a value of JSON, also the names of its fields. */
 export function mapTexts<T>(value: T, change: (text: string) => string): T {
   if (typeof value === 'string') return change(value) as T;
   if (Array.isArray(value)) return value.map((item) => mapTexts(item, change)) as T;

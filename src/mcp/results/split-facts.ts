@@ -1,4 +1,3 @@
-// Shortens the report of a split test suite for a tool's result.
 import type { OwnProgram } from '../../split/split-job.ts';
 import { readSplitFacts, type SplitFacts } from '../../split/split-facts.ts';
 import { brief } from './brief-fields.ts';

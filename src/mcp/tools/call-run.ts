@@ -91,7 +91,6 @@ function closeOutputsOf({ outcome: { run, stdout, stderr } }: BatchEntry): void 
   stderr.close(isWhole);
 }
 
-/** Runs a call's commands as a batch, and leaves that in the background when the wait is over. */
 class CallRun {
   readonly #plan: CommandsPlan;
   readonly #call: ToolCall;

@@ -1,4 +1,3 @@
-// The MCP tool `job_cancel`, which ends one job or a list of them.
 import { z } from 'zod';
 import { endJob } from '../../client/batch/halt.ts';
 import type { JobRecord } from '../../client/types.ts';

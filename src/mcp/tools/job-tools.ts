@@ -1,4 +1,3 @@
-// The MCP tools that look at jobs which were submitted earlier: `job_output` and `job_list`.
 import { z } from 'zod';
 import { hasCode, KIB, MIB } from '../../util/index.ts';
 import type { JobRecord } from '../../client/types.ts';

@@ -1,4 +1,3 @@
-// The MCP tools that describe the mesh: `cluster_status` and `explain_route`.
 import type { ExplainReport, NodeReport, StatusReport } from '../../client/types.ts';
 import { REPORTED_LOAD_NAMES } from '../../protocol/mesh/load-fields.ts';
 import { withCdAsCwd } from './cd-as-cwd.ts';
@@ -150,7 +149,6 @@ function without(node: NodeReport, keys: readonly (keyof NodeReport)[]): Partial
   );
 }
 
-/** The result of `explain_route`: every reason of every node, or of as many nodes as fit. */
 export function explainDocument(report: ExplainReport, charsMax: number): JsonDocument {
   const {
     candidates,

@@ -1,4 +1,3 @@
-// Turns the arguments of a tool into a job, or refuses them before anything runs.
 import { homedir } from 'node:os';
 import {
   ARCH_ALIASES,

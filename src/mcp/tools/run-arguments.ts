@@ -1,4 +1,3 @@
-// The arguments of the tools that run commands, as their schemas describe them to a model.
 import { z } from 'zod';
 import { ARCH_ALIASES, DURATION_MS_MAX, MS_PER_SECOND, OS_ALIASES } from '../../util/index.ts';
 import { GLOB_CHARS_MAX, OUTPUT_GLOBS_MAX, PRIORITY_MAX } from '../../protocol/limits.ts';

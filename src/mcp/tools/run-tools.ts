@@ -1,4 +1,3 @@
-// The MCP tools that run commands, one at a time or as a batch.
 import { assert, cliCommand, messageOf } from '../../util/index.ts';
 import { enforceHalt, type Halt, parseHalt } from '../../client/batch/halt.ts';
 import { nullIfRefused, type RunReport } from '../../client/run-reports.ts';

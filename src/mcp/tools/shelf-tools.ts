@@ -1,4 +1,3 @@
-// The MCP tools for what a job has changed in a project: `job_diff` and `job_undo`.
 import { z } from 'zod';
 import { cliCommand, hasCode, MeshError } from '../../util/index.ts';
 import type { DiffFile, DiffReport } from '../../client/types.ts';

@@ -1,6 +1,3 @@
-// Explains where the hash chain of the audit log is broken: which lines are missing, inserted or
-// moved.
-
 /** The position of a line in the audit log. A segment is one of the log's files. */
 export interface LinePosition {
   readonly segment: string;

@@ -1,4 +1,3 @@
-// The hash chain of the audit log: writes chained lines, and verifies a whole log.
 import { hash as digest } from 'node:crypto';
 import { fstatSync } from 'node:fs';
 import {
@@ -73,7 +72,6 @@ interface AuditGap extends Gap {
   readonly until: string;
 }
 
-/** The result of verifying the log. */
 export interface AuditCheck {
   readonly segments: number;
   readonly lines: number;
@@ -140,7 +138,6 @@ function* parsedLines(segments: readonly Segment[]): Generator<Line> {
   }
 }
 
-/** What a walk through the lines has found. */
 interface Findings {
   readonly faults: readonly Fault[];
   /** `explainBreaks` has yet to make faults of these. */

@@ -150,7 +150,6 @@ export class InterfacePresence {
     if (this.#options.schedule.isDue(performance.now())) this.#query();
   }
 
-  /** Queries outside of the schedule. */
   queryOnce(): void {
     if (!this.#isClosed) this.#browser?.update();
   }

@@ -1,4 +1,3 @@
-// What people are told of an identity under which several daemons run.
 import type { DoubleFinding } from '../../protocol/doctor.ts';
 import type { Daemon } from '../../protocol/mesh/doubles.ts';
 import { formatHostPort } from '../../settings/config-schema.ts';

@@ -1,4 +1,3 @@
-// Creates, loads and replaces this node's key and its self-signed TLS certificate.
 import {
   createPrivateKey,
   createPublicKey,

@@ -1,4 +1,3 @@
-// Signs and verifies the statements (grants and revocations) on which trust in a mesh rests.
 import { createHash, createPublicKey, verify } from 'node:crypto';
 import { assert, base32, isMeshId, type NodeId } from '../../util/index.ts';
 import {

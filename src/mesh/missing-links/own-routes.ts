@@ -1,4 +1,3 @@
-// Reads this machine's addresses and routes, as evidence of why a dial has failed.
 import { createSocket } from 'node:dgram';
 import { isIPv6 } from 'node:net';
 import type { OwnAddress, Route } from '../../protocol/mesh/link-causes.ts';

@@ -1,4 +1,3 @@
-// Numbers the name of a joining node whose host is called like a member, as two `ubuntu` are.
 import { NODE_NAME_CHARS_MAX } from '../../util/index.ts';
 import type { Named } from './node-lookup.ts';
 

@@ -1,4 +1,3 @@
-// Words which of two nodes of different versions needs an upgrade, by which command, and where.
 import { PROTOCOL, PROTOCOLS } from '../../protocol/version.ts';
 import { cliCommand, isOlderVersion, quoteWord, VERSION } from '../../util/index.ts';
 

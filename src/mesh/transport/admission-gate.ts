@@ -1,4 +1,3 @@
-// Protects the listening port from floods, by limits on connections whose key is not known yet.
 import { TokenBucket } from '../../util/index.ts';
 import { addressGroup } from './remote-address.ts';
 

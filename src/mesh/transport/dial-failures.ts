@@ -1,4 +1,3 @@
-// Says why a dial has failed, from an error of the system, an HTTP status or a refused hello.
 import type { IncomingMessage } from 'node:http';
 import { messageOf, systemCodeOf } from '../../util/index.ts';
 import { type HelloFault, type HelloRefusal, REVOKED_TEXT } from '../../protocol/mesh/hello.ts';

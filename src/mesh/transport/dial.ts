@@ -1,5 +1,3 @@
-// Dials another node, directly or through ssh: opens TLS connections, checks that node's key, and
-// makes a link of them.
 import { connect, type TLSSocket } from 'node:tls';
 import { randomBytes } from 'node:crypto';
 import { WebSocket } from 'ws';

@@ -1,5 +1,3 @@
-// The interfaces between the mesh and its transport: links to peers, dialling, listening and
-// pairing.
 import type { MeshId, NodeId } from '../../util/index.ts';
 import type { Daemon } from '../../protocol/mesh/doubles.ts';
 import type { HelloFault, Homes } from '../../protocol/mesh/hello.ts';

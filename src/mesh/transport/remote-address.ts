@@ -1,4 +1,3 @@
-// The addresses of a connection's ends: as people read them, and as limits count them.
 import { isIP, type Socket } from 'node:net';
 import { formatHostPort } from '../../settings/config-schema.ts';
 

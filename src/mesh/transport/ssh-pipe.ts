@@ -1,4 +1,3 @@
-// Opens a connection to another node through ssh, and explains why one has failed.
 import { spawn } from 'node:child_process';
 import { Duplex, Transform } from 'node:stream';
 import { escapeControls, messageOf, systemCodeOf } from '../../util/index.ts';

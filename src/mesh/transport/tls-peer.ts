@@ -1,4 +1,3 @@
-// The TLS settings of links, and how the other side's key is read from its certificate.
 import { constants, type KeyObject } from 'node:crypto';
 import type { ConnectionOptions, TLSSocket } from 'node:tls';
 import type { NodeId } from '../../util/index.ts';

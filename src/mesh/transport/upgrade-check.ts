@@ -1,4 +1,3 @@
-// Decides whether a connection may become a WebSocket, and of which kind.
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import { err, ok, type Result } from '../../util/index.ts';
 import {

@@ -1,4 +1,3 @@
-// Helpers for closing a WebSocket with a reason, and for reading the reason of the other side.
 import type { RawData, WebSocket } from 'ws';
 import { MIB } from '../../util/index.ts';
 

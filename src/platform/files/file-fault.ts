@@ -1,4 +1,3 @@
-// Turns file system errors into messages that tell the user the cause and the remedy.
 import { statfsSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { cliCommand, MeshError, MIB, systemCodeOf, quoted } from '../../util/index.ts';

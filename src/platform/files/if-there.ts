@@ -1,4 +1,3 @@
-// Runs a file operation and turns expected errors, such as a missing file, into null.
 import { readdirSync, readFileSync } from 'node:fs';
 import { systemCodeOf } from '../../util/index.ts';
 

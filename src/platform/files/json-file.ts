@@ -4,7 +4,6 @@ import type { z } from 'zod';
 import { err, messageOf, ok, type Result, systemCodeOf } from '../../util/index.ts';
 import { replaceFile, replaceFileAsync } from './replace-file.ts';
 
-/** Why a JSON file cannot be used. */
 interface JsonFault {
   /** Words for people, which follow the file's path in a sentence. */
   readonly what: string;

@@ -1,4 +1,3 @@
-// Asks git whether a directory's files are exactly those of a commit.
 import { join, relative } from 'node:path';
 import { holdsPath, sharedRuns } from '../../util/index.ts';
 import { NO_ACCESS, whenThere } from '../files/if-there.ts';

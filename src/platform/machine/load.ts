@@ -1,4 +1,3 @@
-// Measures this machine's processor and memory use, within the limits of its control group.
 import { cpus, freemem, loadavg, totalmem } from 'node:os';
 import { join } from 'node:path';
 import type { MemoryReading } from '../system/system-interface.ts';

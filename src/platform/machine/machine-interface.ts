@@ -1,4 +1,3 @@
-// The interfaces by which the daemon learns about its machine: facts, load and login environment.
 import type { Facts, Load } from '../../protocol/mesh/facts.ts';
 
 type CountedByDaemon =

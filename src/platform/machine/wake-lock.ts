@@ -22,7 +22,6 @@ interface WakeLockOptions {
   readonly nowMs?: () => number;
 }
 
-/** Runs a child process that keeps this machine from falling asleep. */
 export class WakeLock {
   readonly #options: Required<WakeLockOptions>;
   #child: ChildProcessByStdio<Writable, null, Readable> | null = null;

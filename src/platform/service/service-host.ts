@@ -1,4 +1,3 @@
-// The interface that systemd and launchd both implement, and helpers for calling their programs.
 import { MeshError } from '../../util/index.ts';
 import { outputOnSuccess, type ProgramEnd, runProgram, whyFailed } from '../run-program.ts';
 

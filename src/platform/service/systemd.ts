@@ -12,7 +12,6 @@ import {
   mustSucceed,
 } from './service-host.ts';
 
-/** What differs between a service of the user and one of the whole machine. */
 const BY_SCOPE = {
   user: { editOption: '--user ', unitLines: [], serviceLines: [], wantedBy: 'default.target' },
   system: {

@@ -1,4 +1,3 @@
-// Reads the TCP sockets of Linux from /proc.
 import { readlinkSync } from 'node:fs';
 import { ifThere, namesIn, NO_ACCESS } from '../files/if-there.ts';
 import { readProcAsync } from './proc-files.ts';

@@ -1,4 +1,3 @@
-// Finds out which files other processes are writing on Linux, through descriptors or through memory.
 import { lstatSync, readFileSync, readlinkSync, statSync } from 'node:fs';
 import { basename } from 'node:path';
 import { ifThere, namesIn, textIn, UNREADABLE } from '../files/if-there.ts';

@@ -1,4 +1,3 @@
-// Which port an origin opens for a port of its job on another node, and how it tells the user.
 import type { JobSpec } from '../../protocol/jobs/job-spec.ts';
 import { cliCommand, PORT_MAX } from '../../util/index.ts';
 

@@ -33,7 +33,6 @@ const ENCODER = new TextEncoder();
 
 export type Cause = 'exited' | 'timeout' | 'cancelled';
 
-/** The attempt, as each of its commands sees it. */
 export interface CommandHost {
   readonly starter: CommandStarter;
   /** Null if the command is the runner's child. */
@@ -78,7 +77,7 @@ interface CommandEnd {
 export class CommandRun {
   readonly #order: ProcessOrder;
   readonly #host: CommandHost;
-  /** That of stdout, and that of stderr unless both are one stream. */
+  /** One pump for stdout, and one for stderr unless both are one stream. */
   readonly #pumps: readonly OutputPump[];
   #started: StartedCommand | null = null;
   #cause: Cause | null = null;
@@ -138,7 +137,9 @@ export class CommandRun {
     if (this.#started !== null) this.#beginToEndProcesses(this.#started);
   }
 
-  /** A command that still waits in a cluster can never begin after this. */
+  /**
+   * Whether the command has begun. One that still waits in a cluster is kept from ever beginning.
+   */
   async hasBegunElsePrevent(): Promise<boolean> {
     if (this.#started === null) return false;
     return (await this.#host.launch?.hasBegunElsePrevent()) ?? true;

@@ -13,7 +13,6 @@ export type CommandClass =
   /** It is too quick to be worth sending. */
   | 'light';
 
-/** One word of a command. */
 export interface CommandArg {
   readonly text: string;
   /** A shell would still change the word, as it does with `$X` and `*.c`. */

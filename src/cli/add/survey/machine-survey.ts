@@ -1,4 +1,3 @@
-// Finds out whether the other machine of `meshwork add` can become a node, and what it has already.
 import { KIB, MeshError, MIB, splitAtEquals } from '../../../util/index.ts';
 import type { Build } from '../../../client/program-folder.ts';
 import { printedThere, type SshSession } from '../ssh-session.ts';

@@ -1,4 +1,3 @@
-// In which order the addresses of a node are dialled.
 import { ADDRESSES_MAX, type DialAddress } from '../../../protocol/mesh/membership.ts';
 
 export const isSameAddress = (one: DialAddress, other: DialAddress | null | undefined): boolean =>

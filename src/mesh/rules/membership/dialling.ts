@@ -1,4 +1,3 @@
-// When a node dials another, and which link it keeps if both have dialled.
 import type { DialAddress } from '../../../protocol/mesh/membership.ts';
 import { MS_PER_SECOND, type NodeId, type Random, TokenBucket } from '../../../util/index.ts';
 import { isSameAddress } from './address-order.ts';

@@ -1,4 +1,3 @@
-// The options, inputs and effects of the `Membership` state machine.
 import type { MeshId, NodeId, Random } from '../../../util/index.ts';
 import type { Facts, Load } from '../../../protocol/mesh/facts.ts';
 import type {

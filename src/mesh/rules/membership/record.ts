@@ -1,4 +1,3 @@
-// The signed text of a member record, and the size limits for sending records.
 import {
   type DigestEntry,
   type MemberRecord,

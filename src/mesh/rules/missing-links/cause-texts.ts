@@ -1,4 +1,3 @@
-// Words the causes of missing links, for `doctor`, `status`, `add` and `service install`.
 import {
   cliCommand,
   namesOf,

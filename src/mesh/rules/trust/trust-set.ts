@@ -1,4 +1,3 @@
-// Derives a mesh's members and their roles from the grants and revocations that count.
 import { append, DAY_MS, type MeshId, type NodeId, compareTexts } from '../../../util/index.ts';
 import {
   type Grant,
