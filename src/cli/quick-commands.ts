@@ -131,7 +131,7 @@ function addLogsCommand(program: CliCommand): void {
     .option('-n, --tail <n>', 'begin with the last n lines')
     .option(
       '--grep <pattern>',
-      'print only lines that match this regular expression, each behind its offset; exit 1 if none does',
+      'print only lines that match this regular expression, each after its offset; exit 1 if none does',
     )
     .option('-C, --context <n>', 'with --grep: also print n lines around each; default: 2')
     .option(

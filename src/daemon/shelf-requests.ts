@@ -291,6 +291,6 @@ function withoutAdvice(late: LateRound): readonly string[] {
 }
 
 function nothingWaitsText(job: JobId, isRunning: boolean): string {
-  const why = isRunning ? 'it has not finished' : 'all that was to come home is here already';
+  const why = isRunning ? 'it has not finished' : 'all its changes are here already';
   return `no change of job ${job} waits: ${why}`;
 }

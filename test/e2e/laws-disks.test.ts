@@ -122,7 +122,7 @@ describe('the limit of the shelf', () => {
   it('the limit of the shelf holds after each round with small files', async () => {
     const { notices, bytesAfterRounds } = await overfilledBySmallFiles();
     expect(Math.max(...bytesAfterRounds)).toBeLessThan(STORE_BYTES_MAX);
-    expect(notices.join()).toContain('the shelf let go of');
+    expect(notices.join()).toContain('dropped the saved versions of');
   });
 
   it('the last job can be undone although the shelf has let go of earlier ones', async () => {

@@ -38,7 +38,7 @@ const LISTED = { MESHWORK_CLASSES_HEAVY: 'node check.cjs,own-linter' };
 const LEFT_OUT =
   "it failed on tower (exit 2) and passed here, which counts. tower does not get this command until its tools or the project's lockfiles change";
 const ON_REPEAT =
-  'it failed on tower; if that machine is in doubt, an unchanged repeat runs here while a slot is free';
+  'it failed on tower; if you suspect that machine, rerun it unchanged: it runs locally if a slot is free';
 
 let mesh: TestMesh;
 let desk: TestNode;

@@ -52,7 +52,7 @@ const typed = async (...words: Parameters<typeof start>): Promise<string> =>
   (await start(...words).done).stdout.toString().replaceAll(/^make: .*\n| --home [^`]*/gm, '');
 
 const FAILED =
-  'it failed on tower; if that machine is in doubt, an unchanged repeat runs here while a slot is free';
+  'it failed on tower; if you suspect that machine, rerun it unchanged: it runs locally if a slot is free';
 
 const failedOnTowerOnly = sharedRun(async () => {
   const cwd = project(

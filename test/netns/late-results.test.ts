@@ -283,7 +283,7 @@ describe.each([
     const { stdout, stderr } = (await results()).lateCancel;
     expect(stdout).toContain('it is ended once that node answers');
     expect(stderr).toMatch(/stays there; once tower is back/);
-    expect(stderr).not.toContain('by itself');
+    expect(stderr).not.toContain('are copied back once');
   });
 
   it(`of two jobs that were cancelled during ${gap}, none says "held" of a file that is here`, async () => {

@@ -64,7 +64,7 @@ function summaryOf(differences: ComparedRun['differences']): string {
   if (first?.kind === 'exit code') return `exit code ${first.second}, not ${first.first}`;
 
   const ofTests = differences.findLast((one) => one.kind === 'tests');
-  if (ofTests === undefined) return 'it leaves other sources';
+  if (ofTests === undefined) return 'the source files differ';
   const more = (ofTests.second ?? 0) - (ofTests.first ?? 0);
   return `${Math.abs(more)} ${more > 0 ? 'more' : 'fewer'} ${ofTests.count}`;
 }

@@ -61,7 +61,7 @@ export function statsView(stats: StatsReport, columns: number | null, paint: Pai
   const paragraphs = [
     [paint('bold', line(scopeText(stats)))],
     stats.commands === 0 ? [] : [nodeTable(stats, paint), '', line(totalsText(stats))],
-    causes.length === 0 ? [] : ['What kept most time here:', ...causes],
+    causes.length === 0 ? [] : ['Top reasons for local runs:', ...causes],
     stats.commands === 0 && stats.repository !== null ? [line(ofOthers)] : [],
     [paint('dim', line(NOT_COUNTED))],
   ];

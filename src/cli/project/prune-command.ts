@@ -10,8 +10,8 @@ import { type Cell, headerOf, painter, textTable } from '../output/text-table.ts
 const LABELS: Readonly<Record<KindOfRoom['kind'], string>> = {
   output: 'output of jobs',
   mcp_output: 'copies of output for MCP',
-  trees: "trees of other nodes' projects",
-  shelves: 'shelves, for undo and apply',
+  trees: "copies of other nodes' projects",
+  shelves: 'versions for undo and apply',
   other: 'records and logs',
 };
 
@@ -25,7 +25,7 @@ export function addPruneCommand(program: CliCommand): void {
   program
     .subcommand(
       'prune',
-      'show what takes room on this node, and remove the output of ended jobs and spare trees',
+      "show this node's disk use, and remove the output of ended jobs and spare project copies",
     )
     .option('-y, --yes', 'remove them without asking')
     .example('meshwork prune', 'meshwork prune --yes')

@@ -27,7 +27,7 @@ export function addPortsCommand(program: CliCommand): void {
   const ports = program
     .subcommand(
       'ports',
-      'list, open or close the TCP ports that lead to your jobs on other nodes, and back',
+      'list, open or close the TCP ports forwarded to and from your jobs on other nodes',
     )
     .example('meshwork ports');
   ports
@@ -39,7 +39,7 @@ export function addPortsCommand(program: CliCommand): void {
   ports
     .subcommand(
       'open',
-      'lead a port here to a port of another node until you close it, as `ssh -L` does',
+      'forward a local port to a port of another node until you close it, as `ssh -L` does',
     )
     .argument('<node:port>', 'a port of localhost on that node')
     .argument('[local]', 'its number on this machine; default: the same, or the next free one')

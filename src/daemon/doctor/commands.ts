@@ -118,7 +118,7 @@ function loginFinding({ warning, user }: LoginEnvironment, report: DoctorReport 
   if (report !== null && report.login !== null) {
     return fault(
       name,
-      `is well now, and was not when the daemon started: ${report.login}`,
+      `works now, but did not when the daemon started: ${report.login}`,
       cliCommand('restart'),
     );
   }

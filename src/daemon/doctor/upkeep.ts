@@ -41,7 +41,7 @@ export async function upkeepChecks(api: ApiClient, report: DoctorReport): Promis
 }
 
 function untoldFinding(error: unknown): Finding {
-  if (hasCode(error, 'not_permitted')) return pass(SERVICE, 'is not told to this node');
+  if (hasCode(error, 'not_permitted')) return pass(SERVICE, 'is hidden from this node');
   return fault(SERVICE, `could not be looked at: ${messageOf(error)}`);
 }
 

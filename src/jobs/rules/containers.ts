@@ -96,5 +96,5 @@ export function runOnNotice(
 
   const cancel = cliCommand(`cancel ${follower}`);
   const kept = movesFiles ? 'files and ports' : 'ports';
-  return `${what}, and a job keeps ${kept} in step: \`${cancel}\` stops ${them}`;
+  return `${what}, and a job keeps ${kept} in sync: \`${cancel}\` stops ${them}`;
 }

@@ -111,7 +111,7 @@ export function lateText(record: JobRecord): string {
       : 'it was ended before it was done';
   // A later command on that node may have brought the changes meanwhile.
   const advice = hasPendingChanges(record)
-    ? `its changes did not come home then: \`${cliCommand(`apply ${job}`)}\` brings what is missing`
+    ? `its changes were not copied back: \`${cliCommand(`apply ${job}`)}\` brings what is missing`
     : lastRemedyOf(record);
   return `job ${job} (${shownCommand.replaceAll('\n', ' ')}) has ended on ${node}: ${end}${advice === undefined ? '' : `; ${advice}`}`;
 }

@@ -27,7 +27,7 @@ export function whatBothTriesTeach(
   // Each doubt about products is told before this one, so that no agreement settles it.
   const paths = first.doubt === 'other locale' ? agreedFiles(end, second, findings) : null;
   if (paths !== null) {
-    const text = `${why}, so it ran again locally. Both made the same, so ${name} is trusted with such a change from now on`;
+    const text = `${why}, so it ran again locally. Both runs agreed, so ${name} is trusted with such a change from now on`;
     return told(failed, text, { kind: 'agreement', node, paths });
   }
   if (effectsOfDoubt(first.doubt).liesThere === true)
@@ -129,7 +129,7 @@ function compareSkips(
   }
   return told(
     failed,
-    `it skipped tests on ${name}, so it ran again locally. No fewer skip here, so that count is accepted until a local run gives another`,
+    `it skipped tests on ${name}, so it ran again locally. At least as many are skipped here, so this number of skips is now accepted`,
     { kind: 'skips here', count, isComplete: false },
     { kind: 'pass', node, lockfiles, variables },
   );

@@ -53,7 +53,7 @@ export function keptChangesNotices({ name, root, waiting }: HeldChanges): string
   if (job === undefined) return [];
   const jobs = others.length === 0 ? `job ${job}` : `${waiting.length} jobs`;
   const save = `\`${cliCommand(`apply ${job}`)}\` takes ${others.length === 0 ? 'them' : 'the oldest'}`;
-  const giveUp = `\`${cliCommand(`workspaces rm ${quoteWord(name)}`)}\` empties that project's shelf`;
+  const giveUp = `\`${cliCommand(`workspaces rm ${quoteWord(name)}`)}\` deletes all its saved versions`;
   return [escapeControls(`changes of ${jobs} to ${root} are still held: ${save}, and ${giveUp}`)];
 }
 

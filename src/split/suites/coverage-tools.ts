@@ -24,7 +24,7 @@ export function underCoverageTool(
   const coverageFolder = resolve(cwd, env['NODE_V8_COVERAGE'] ?? '.');
   const comesHome = sync?.returns === true && holdsPath(root, coverageFolder);
   if (!comesHome)
-    throw new CannotSplit('the coverage that parts write on other nodes would not come home');
+    throw new CannotSplit("the coverage that parts write on other nodes can't be copied back");
 
   const checks = names.map((name) => unfitWithout(name, env[name] ?? ''));
   return {

@@ -27,14 +27,14 @@ export function whyInterrupted({ kind }: Outcome, isNodeDown = false): string {
 export function lostNotice(job: JobId, name: string, mayStillRun = false): string {
   const remedy = `\`${cliCommand(`apply ${job}`)}\` applies it`;
   return mayStillRun
-    ? `if it runs to its end on ${name}, what it changes comes home by itself once that node is back; if not, ${remedy}`
+    ? `if it runs to its end on ${name}, its changes are copied back once that node is back; if not, ${remedy}`
     : `what it may have changed on ${name} stays there; once ${name} is back, ${remedy}`;
 }
 
 /** The changes of jobs in one tree can't be told apart, so they are not held. */
 export function lostInSharedTreeNotice(job: JobId, name: string): string {
   const remedy = `\`${cliCommand(`apply ${job}`)}\` brings what is missing`;
-  return `what it may have changed on ${name} is mixed with the changes of other jobs, and may come home with them; once ${name} is back, ${remedy}`;
+  return `what it may have changed on ${name} is mixed with the changes of other jobs, and may be copied back with them; once ${name} is back, ${remedy}`;
 }
 
 export function lateNotice(job: JobId, name: string): string {

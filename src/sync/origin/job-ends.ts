@@ -48,7 +48,7 @@ const LINGERS_MS = 1000;
  * Replaces the fault of a cancelled round, which reports `away` although its node may be
  * reachable.
  */
-const GIVEN_UP = { code: 'busy', message: 'the job was cancelled on its way home' } as const;
+const GIVEN_UP = { code: 'busy', message: 'the job was cancelled during the copy back' } as const;
 
 export interface JobEnd extends Pick<JobEnded, 'job' | 'attempt' | 'outcome'> {
   /** The command was ended because a node was shut down. Its `outcome` says `cancelled` then. */

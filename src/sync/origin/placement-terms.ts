@@ -75,7 +75,7 @@ export function placementTermsOf(facts: PlacementFacts): WorkspaceTerms {
     (scanned.wantsBuildHere && survey.builds.length > 0);
   const ofCoverage =
     scanned.coverage === 'coverage' && facts.canRunHere
-      ? `the data of coverage names sources by their paths (${RELATIVE_FILES_REMEDY})`
+      ? `coverage data holds absolute paths (${RELATIVE_FILES_REMEDY})`
       : null;
 
   return {

@@ -125,7 +125,7 @@ describe('products that lose', () => {
     const { success, error, job_id: job } = (await rebuilt()).result;
     expect(success).toBe(false);
     expect(error?.message).toMatch(
-      new RegExp(`build on n1 is not here.* on the shelf.*apply ${job} build`),
+      new RegExp(`build on n1 is not here.* was saved.*apply ${job} build`),
     );
   });
 

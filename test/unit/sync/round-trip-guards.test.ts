@@ -83,7 +83,7 @@ describe('a job', () => {
       sh(tree, 'touch 1 2 3 4 5; mkdir .vscode; echo x > .vscode/tasks.json');
       const { notices } = await end({ isInterrupted: true });
       expect(notices).toContainEqual(
-        expect.stringMatching(/programs obey such files.*\.vscode\/tasks\.json/),
+        expect.stringMatching(/such files can run commands.*\.vscode\/tasks\.json/),
       );
     },
   );

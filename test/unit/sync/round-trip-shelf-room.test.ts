@@ -59,7 +59,7 @@ it('beside held changes, the shelf still drops what only `undo` of old jobs need
   const { root, mesh } = await withHeldCheckpoint(3 * MIB, fill('a', 400_000));
   const first = await mesh.run(root, fill('a', 400_000));
   for (let count = 0; count < 2; count++) await mesh.run(root, fill('a', 400_000));
-  expect((await mesh.take(root, 'undo', first.job)).notices.join()).toContain('has let go of');
+  expect((await mesh.take(root, 'undo', first.job)).notices.join()).toContain('no longer keeps');
 });
 
 it('a late `apply` that replaces a file larger than the shelf can be undone', async () => {

@@ -106,5 +106,5 @@ export function termsWithStates(
   if (data !== undefined)
     return { ...withBuilds, productsAt: { node: data.node, what: `coverage on ${data.name}` } };
   if (coverage === undefined || !canRunHere) return withBuilds;
-  return { ...withBuilds, needsOwnPath: 'the data of coverage names sources by their paths' };
+  return { ...withBuilds, needsOwnPath: 'coverage data holds absolute paths' };
 }

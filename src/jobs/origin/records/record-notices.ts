@@ -80,7 +80,7 @@ export function noticesFromExecutor(ended: JobEnded, name: string, spec?: JobSpe
 
   if (changedDependencies !== undefined) {
     notices.push(
-      `the command changed dependencies on ${name} (${escapeControls(changedDependencies)}), which that node installs for itself: only --out brings such files home. To change those here, run it with --local`,
+      `the command changed dependencies on ${name} (${escapeControls(changedDependencies)}), which that node installs for itself: only --out copies such files back. To change those here, run it with --local`,
     );
   }
   if (leftCount > 0) {

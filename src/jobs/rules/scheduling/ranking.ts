@@ -26,7 +26,7 @@ const NEARLY_OUT_OF_MEMORY_PERCENT = 90;
 const AMPLE_MEMORY_BYTES = 4 * GIB;
 /** Ties are resolved only for this many top ranks, since no job asks more nodes in one go. */
 const TIE_PLACES_MAX = 8;
-const KEPT_FREE = 'is spared by its setting keep_free';
+const KEPT_FREE = 'is kept free by its setting keep_free';
 
 /**
  * Sorts nodes, the best first. Nodes without a free slot come last, because they would refuse. Just

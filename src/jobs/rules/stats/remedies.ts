@@ -20,14 +20,14 @@ export function remedyFor({ code, remedy }: LocalCause, line: string): string {
   const word = isShort ? quoteWord(line) : 'COMMAND';
   if (!isEndedByListing(code)) return remedy ?? generalRemedyFor(code, word);
 
-  const toList = `if it does not act on this machine, run ${typed(`init ${word}`)}, which adds it to [classes] heavy`;
+  const toList = `if it changes only the project, run ${typed(`init ${word}`)}, which adds it to [classes] heavy`;
   return remedy === undefined ? toList : `${remedy}; and ${toList}`;
 }
 
 function generalRemedyFor(code: string, word: string): string {
   switch (code) {
     case 'second_try':
-      return `run ${typed('init')} while the checks pass: a failure counts at once on a node that has passed the check`;
+      return `run ${typed('init')} while the checks pass: a failure on a node that has passed the check needs no rerun`;
     case 'secrets':
     case 'secret_file':
     case 'secret_variable':

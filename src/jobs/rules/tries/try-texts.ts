@@ -18,7 +18,7 @@ export const countedFailureText = (name: string, reason: TrustReason): string =>
 
 /** It only tells what would happen, since most failures are real, and want an edit. */
 export const repeatRunsHereText = (name: string): string =>
-  `it failed on ${name}; if that machine is in doubt, an unchanged repeat runs here while a slot is free`;
+  `it failed on ${name}; if you suspect that machine, rerun it unchanged: it runs locally if a slot is free`;
 
 export const repeatFailedText = (name: string): string =>
   `it ran here, since it had failed on ${name} on the same files, and has failed here too`;
@@ -42,7 +42,7 @@ export const trustEndsText = (name: string): string =>
 
 /** Follows "Runs locally:". */
 export const whyRepeatStays = (name: string): string =>
-  `it has failed on ${name}, and no file has changed since (its next run may leave again)`;
+  `it has failed on ${name}, and no file has changed since (its next run may be offloaded)`;
 
 /** Follows the name of a node. */
 export const whyLeftOut = (id: string): string =>

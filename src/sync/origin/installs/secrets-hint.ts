@@ -50,7 +50,7 @@ export async function withSecretsHint(
   ];
 
   const homeHint = AUTH_ERROR.test(failure)
-    ? '; settings in your home folder, such as ~/.npmrc, do not go along'
+    ? '; settings in your home folder, such as ~/.npmrc, are not sent'
     : '';
   const endOfFirstLine = /$/m;
   return failure.replace(endOfFirstLine, () => notSentText(lacked, own) + homeHint);

@@ -75,7 +75,7 @@ const callsJjBesideGit = ({ project, typed }: JobProject): boolean =>
   project.kind === 'git' && typed.invocations.some(({ name }) => name === 'jj');
 
 const jjNotice = (node: string): string =>
-  `jj's own state does not come home from ${node}, only files and git's HEAD and branches do: run jj here to change history`;
+  `jj's own state is not copied back from ${node}, only files and git's HEAD and branches do: run jj here to change history`;
 
 function withheldIgnoredNotices({ nodeName, scan }: TreeTerms): string[] {
   if (scan.isForOtherPlatform !== true) return [];

@@ -13,4 +13,4 @@ export function keptByClocks({ states, scans }: Situation): string[] {
 }
 
 export const clocksApartText = (node: string, skewMs: number): string =>
-  `ignored files do not travel while the clock of ${node} is off by ${formatDuration(Math.abs(skewMs))}`;
+  `ignored files are not copied while the clock of ${node} is off by ${formatDuration(Math.abs(skewMs))}`;

@@ -54,7 +54,7 @@ export function noteLostProducts(
 
   const maker = jobs.find(({ stage }) => stage !== 'running') ?? jobs[0];
   const apply = applyCommand(maker?.job ?? '', [...lost]);
-  const why = `that was changed here too: it is on the shelf, and ${apply} takes it`;
+  const why = `that was changed here too: the job's version was saved, and ${apply} takes it`;
   doubtProducts(round, 'product conflict', [...lost], why);
 }
 

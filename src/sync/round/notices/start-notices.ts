@@ -131,7 +131,7 @@ function causesOf(request: RoundRequest, { states, scans }: Situation, decided: 
     openLogsCause(decided, 'here'),
     openFilesCause(decided, 'there'),
     openFilesCause(decided, 'here'),
-    causeAt(scans.there.excluded.keys(), 'something that does not travel is in the way there'),
+    causeAt(scans.there.excluded.keys(), 'something that is not synced is in the way there'),
   ];
 }
 
@@ -153,7 +153,7 @@ function otherOwnersCauses(
     ),
     causeAt(
       denied,
-      `another user owns it there: ${command} in the project's top folder mends that`,
+      `another user owns it there: ${command} in the project's top folder fixes that`,
     ),
   ];
 }
@@ -179,7 +179,7 @@ function openFilesCause({ open, units }: Decided, side: EndpointName): Cause {
 function whyOverBudget(node: string, skewMs: number): string {
   if (skewMs === 0) {
     return (
-      'only so many ignored files go along unasked (sync.ignored_bytes_max): ' +
+      'ignored files are sent only up to a limit (sync.ignored_bytes_max): ' +
       'name the node to send all'
     );
   }

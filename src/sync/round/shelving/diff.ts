@@ -132,7 +132,7 @@ function noticesOf(job: string, sets: readonly ShelfSet[]): string[] {
   if (sets.some(({ isGone }) => isGone))
     report.notify(
       'only informs',
-      'the shelf has let go of some of its changes, for their age or its size',
+      'some of its changes are no longer kept, because of their age or size',
     );
 
   const jobCount = new Set(sets.flatMap(({ jobs }) => jobs)).size;

@@ -30,13 +30,13 @@ export function describeHeldChanges(
     'failed try': heldSince('it was to run here again'),
     'no job':
       `the project's tree on ${node} was changed while no command ran in it for this folder ` +
-      `(${names}); it is like here again, and ${apply} brings those changes here`,
+      `(${names}); it was reset to yours, and ${apply} brings those changes here`,
     restored:
-      `this machine and ${node} count their rounds differently, as after one of them was ` +
+      `this machine and ${node} disagree on their last sync, as after one of them was ` +
       'restored from a backup, so nothing was merged or changed here; what differed there ' +
       `(${names}) is held, and ${apply} puts it in the place of what is here`,
     'in doubt':
-      `an earlier round with ${node} was cut off, and it is not known whether ${names} changed ` +
+      `an earlier sync with ${node} was cut off, and it is not known whether ${names} changed ` +
       'there or only here; the version here stayed, the other is held, ' +
       `and ${apply} takes that instead`,
     'another branch':
@@ -46,7 +46,7 @@ export function describeHeldChanges(
       `what it changed on ${node} (${names}) is held, ` +
       `since a rebase or the like is under way here: when that has ended, ${apply} applies it`,
     'runs things':
-      `${areHeld}, since programs obey such files or they lead out of the project: ` +
+      `${areHeld}, since such files can run commands or lead out of the project: ` +
       `${names}; ${remedy}`,
     'sends more':
       `${areHeld}, since later commands would get files ` +
@@ -56,7 +56,7 @@ export function describeHeldChanges(
       `as git leaves them without .git/lfs of this machine: ${names}; ` +
       `run the command here, or if you meant that, ${remedy}`,
     'moved away':
-      `what was moved on ${node} to a place that does not travel (${names}) is still ` +
+      `what was moved on ${node} to a place that is not synced (${names}) is still ` +
       `at its old path here, and so there again: ${apply} deletes it`,
     'unfit install':
       `what it changed in dependencies on ${node} (${namesOfPaths(paths, CUT_OFF_NAMES_MAX)}) is held, ` +

@@ -58,7 +58,7 @@ export async function keepWithinLimit<Outcome extends { readonly notices: readon
 ): Promise<Outcome> {
   const notices = await makeRoom(store, terms).catch((error: unknown) => {
     if (systemCodeOf(error) === '') throw error;
-    return [`the shelf could not be kept within its limit: ${messageOf(error)}`];
+    return [`undo data could not be kept within its limit: ${messageOf(error)}`];
   });
   return { ...outcome, notices: [...outcome.notices, ...notices] };
 }
@@ -227,7 +227,7 @@ function noticesOf({ evicted, atRisk }: EvictionResult, bytesMax: number): strin
   const limit = `${formatSize(bytesMax)} (workspaces.shelf_bytes_max)`;
   report.informIfAny(
     [...new Set(evicted.flatMap(({ jobs }) => jobs))],
-    (jobNames) => `to stay within ${limit}, the shelf let go of what it kept of ${jobNames}`,
+    (jobNames) => `to stay within ${limit}, meshwork dropped the saved versions of ${jobNames}`,
     NAMES_SHOWN_MAX,
   );
 
@@ -236,7 +236,7 @@ function noticesOf({ evicted, atRisk }: EvictionResult, bytesMax: number): strin
     report.informIfAny(
       shownPaths(set.files),
       (names) =>
-        `the shelf, with ${limit}, is short of room for versions of ${names}; ` +
+        `${limit} leaves too little room for saved versions of ${names}; ` +
         'a later command may push them out: ' +
         `run ${command} before that if you need them, or raise the limit with ` +
         settingRemedy('workspaces.shelf_bytes_max SIZE'),

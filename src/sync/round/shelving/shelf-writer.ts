@@ -226,7 +226,7 @@ export class ShelfWriter {
     const folder = join(this.#request.conflictsFolder, job);
     if (copied.length > 0) writeConflictCopies(this.#store, folder, copied);
 
-    const where = copied.length === 0 ? 'on the shelf' : `in ${folder}`;
+    const where = copied.length === 0 ? 'saved' : `in ${folder}`;
     this.#report.notify(
       lost.some(({ path }) => this.lostSources.has(path)) ? 'conflict' : 'only informs',
       `${namesOfPaths(names)} changed both here and on ${this.#request.nodeName}, ` +

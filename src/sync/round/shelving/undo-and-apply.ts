@@ -210,7 +210,7 @@ function reportSharedSet({ report, job }: Unshelving, { jobs, batch, nodeName }:
   if (jobs.length <= 1 || batch === job) return;
   report.notify(
     'only informs',
-    `${jobs.length} commands ran in the project on ${nodeName} before this came home, ` +
+    `${jobs.length} commands ran in the project on ${nodeName} before the copy back, ` +
       'and their changes go together',
   );
 }
@@ -230,8 +230,8 @@ function reportDroppedSets(
   if (dropped.some(wouldBeDue)) report.conflicts.add('.');
   report.notify(
     'only informs',
-    `the shelf has let go of changes of ${job}, ` +
-      'for their age (jobs.keep_days) or its size (workspaces.shelf_bytes_max)',
+    `meshwork no longer keeps changes of ${job}, ` +
+      'for their age (jobs.keep_days) or size (workspaces.shelf_bytes_max)',
   );
 }
 

@@ -80,7 +80,7 @@ export async function moveUnrecordedFiles(
   );
   report.informIfAny(
     leftInRemovedFolders(here, recorded, [...renames, ...respellings]),
-    (names) => `a folder was to go, but what never travelled is still in it: ${names}`,
+    (names) => `a folder was to be removed, but still has unsynced files: ${names}`,
   );
 }
 

@@ -29,8 +29,7 @@ import {
 } from './unshelve-plan.ts';
 import type { Unplaced } from '../placing/place-there.ts';
 
-const DAMAGED_COPY =
-  'its copy on the shelf is damaged, or is the difference to a file that has changed';
+const DAMAGED_COPY = 'its saved copy is damaged, or is the difference to a file that has changed';
 
 interface StagedContents {
   /** By path, the name of the staged file that has its new content. */

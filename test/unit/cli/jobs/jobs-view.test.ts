@@ -180,7 +180,7 @@ describe('the table of jobs', () => {
     ];
     const shownAt = (nowMs: number): string => tableOf({ jobs, more: 0, notices: [] }, { nowMs });
     expect(shownAt(NOW_MS)).toContain(
-      `exit 4; its changes did not come home then: \`meshwork apply ${job.slice(0, 14)}\``,
+      `exit 4; its changes were not copied back: \`meshwork apply ${job.slice(0, 14)}\``,
     );
     expect(shownAt(NOW_MS + 86_400_000)).not.toContain('apply');
   });

@@ -107,7 +107,7 @@ it.each<[string, Case[], Verdict['follows'], string[], string?]>([
   ],
   ['a passed line with a known sign', [PASSED_LINE, exit(1), printed(0, 'harmless')], 'stands', []],
   ['a passed line with a new sign', [PASSED_LINE, exit(1), printed(0, 'new')], 'again here', []],
-  ['a counted failure', [exit(1), { isRepeatedHere: true }], 'stands', [], 'unchanged repeat'],
+  ['a counted failure', [exit(1), { isRepeatedHere: true }], 'stands', [], 'rerun it unchanged'],
   ['a pass with the known skips', [first(), printed(1)], 'stands', ['signs of pass', 'pass']],
   ['a pass with more skips', [first(), printed(2)], 'again here', ['signs of pass']],
   [
@@ -247,7 +247,7 @@ it.each<[string, Case[], Verdict['follows'], string[], string?]>([
     [second({ ...PASSED, skipped: 2 }), printed(2)],
     'stands',
     ['skips here', 'skips here', 'pass'],
-    'No fewer skip here',
+    'At least as many are skipped here',
   ],
 ])('the verdict on %s', (_, parts, follows, lessons, notice) => {
   const verdict = verdictIn(Object.assign({}, ...parts) as Case);

@@ -112,7 +112,7 @@ test('a lost job that goes on is told that its changes come by themselves', asyn
   const rig = newRig();
   await rig.start(1);
   expect(rig.ends.noticesOnUnknownOutcome(JOB, idOf('beta'), true)).toEqual([
-    expect.stringContaining('comes home by itself'),
+    expect.stringContaining('are copied back once'),
   ]);
 });
 

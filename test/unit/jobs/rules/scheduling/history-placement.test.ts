@@ -131,7 +131,7 @@ test('the route says why a much sooner node has yielded, also to another overloa
   ];
   const known = { durationS: 100, slowness: { spared: 0.1, busy: 0.5 } };
   expect(route(decide(HEAVY, nodes, known))).toBe(
-    'Runs on busy: spared is spared by its setting keep_free',
+    'Runs on busy: spared is kept free by its setting keep_free',
   );
 });
 

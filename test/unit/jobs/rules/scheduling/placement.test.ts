@@ -434,7 +434,7 @@ describe('the route names what has decided', () => {
     ],
     [
       [self({ load: { keep_free: 'always' } }), candidate('beta')],
-      'the local machine is spared by its setting keep_free',
+      'the local machine is kept free by its setting keep_free',
     ],
     [
       [
