@@ -18,7 +18,8 @@ function rowOf(reason: ReasonToStay) {
 
 test('the reference has the reasons to stay in their order, each with its code and its effect on a named node', () => {
   const sections = readFileSync(REFERENCE, 'utf8').split(/^#+ /m);
-  const section = sections.find((text) => text.startsWith('Reasons to stay')) ?? '';
+  const section =
+    sections.find((text) => text.startsWith('Why does my command run locally?')) ?? '';
   const [_head, ...rows] = [...section.matchAll(/^\| (.*?) \| .* \| (.*?) \| (.*?) \|$/gm)];
 
   const shown = rows.map(([, kind, code, onNamedNode]) => ({ kind, code, onNamedNode }));
