@@ -126,5 +126,5 @@ export function misplacedOption({ command, words, isMarked }: SeparatedWords): s
   if (option === undefined) return null;
 
   const meant = `meshwork ${command?.name()} ${option} … -- ${program} …`;
-  return `${option} stands behind \`${program}\`, so it went to that program. An option of meshwork stands before the command: \`${meant}\``;
+  return `${option} comes after \`${program}\`, so it went to that program. Put options of meshwork before the command: \`${meant}\``;
 }

@@ -27,13 +27,13 @@ export function addConfigCommand(program: CliCommand): void {
     .example('meshwork config get route.os')
     .runs(getCommand);
   config
-    .subcommand('set', 'write a setting into the file, and say from when it holds')
+    .subcommand('set', 'write a setting into the file, and say when it takes effect')
     .argument('<setting>', KEY)
-    .argument('<value...>', 'the value, or all items of a list; behind -- if one begins with -')
+    .argument('<value...>', 'the value, or all items of a list; after -- if one begins with -')
     .example('meshwork config set route.os any', 'meshwork config set exec.deny sudo "git push"')
     .runs(changeCommand);
   config
-    .subcommand('unset', 'remove a setting from the file, so that its default holds')
+    .subcommand('unset', 'remove a setting from the file, so that its default applies')
     .argument('<setting>', KEY)
     .example('meshwork config unset slots')
     .runs((context, key: string) => changeCommand(context, key, []));
@@ -42,7 +42,7 @@ export function addConfigCommand(program: CliCommand): void {
 function dashHint(words: readonly string[]): string | null {
   const isUnknownOption = (word: string): boolean => /^-(?!\d|-json$|-home\b)/.test(word);
   const mayBeValue = words.includes('set') && !words.includes('--') && words.some(isUnknownOption);
-  return mayBeValue ? 'Values that begin with a dash stand behind `--`' : null;
+  return mayBeValue ? 'Values that begin with a dash go after `--`' : null;
 }
 
 const restartNotices = (states: readonly SettingState[]): string[] =>
@@ -107,9 +107,9 @@ async function changeCommand(context: CliContext, key: string, words: string[]):
 }
 
 function whenItHolds(state: SettingState, isDaemonDown: boolean): string {
-  if (state.overridden_by !== null) return 'the file does not decide this';
-  if (isDaemonDown) return 'it holds once the daemon starts';
+  if (state.overridden_by !== null) return 'the file is overridden';
+  if (isDaemonDown) return 'it applies once the daemon starts';
   const restart = `\`${cliCommand('restart')}\``;
   if (state.needs_restart === null) return `it may need ${restart}`;
-  return state.needs_restart ? `it needs ${restart}` : 'it holds already';
+  return state.needs_restart ? `it needs ${restart}` : 'it applies already';
 }

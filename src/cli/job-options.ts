@@ -74,7 +74,7 @@ function addSharedOptions(program: Program): void {
     )
     .option(
       '--lock <name>',
-      'hold this name: on each node one job does at a time; may be repeated',
+      'take this lock, which one job per node holds at a time; may be repeated',
       collect,
     )
     .option('--cpus <n>', 'reserve this many cores on its node while it runs')
@@ -105,7 +105,7 @@ function addSharedOptions(program: Program): void {
       '--priority <n>',
       `-${PRIORITY_MAX} to ${PRIORITY_MAX}: jobs with a higher one start first; default: 0`,
     )
-    .option('--no-ports', 'open none of its TCP ports here, and lead none of this machine to it')
+    .option('--no-ports', 'forward no TCP ports between it and this machine')
     .option('--notify', 'ring the terminal at the end if the command took more than a minute')
     .option('--no-notify', 'do not ring, whatever the settings say');
 }
@@ -130,7 +130,7 @@ function addOptionsOfRun(program: Program): void {
     .addOption(new Option('--split-quiet', 'internal: its submitter prints the summary').hideHelp())
     .option(
       '--live',
-      'bring its changes back while it runs, as is done for shells, dev servers and watchers',
+      'copy its changes back while it runs, as is done for shells, dev servers and watchers',
     )
     .option('--merge', 'write stdout and stderr to stdout, in the order written')
     .option(

@@ -141,7 +141,7 @@ function missingCommand({ out, include, exclude }: JobOptions): MeshError {
     ? ' (--out, --include and --exclude take all words before it)'
     : '';
   return badCommand(
-    `no command was given: it stands behind \`--\`, as in \`meshwork run -- make\`${why}`,
+    `no command was given: put it after \`--\`, as in \`meshwork run -- make\`${why}`,
   );
 }
 

@@ -30,12 +30,12 @@ export function addSetupCommand(program: CliCommand): void {
   program
     .subcommand(
       'setup',
-      "have heavy commands of a coding agent wait for a slot, here or on the best node; asks before it changes the agent's settings",
+      "route heavy commands of a coding agent through meshwork, to the best node; asks before it changes the agent's settings",
     )
     .addArgument(
       new Argument(
         '<agent>',
-        'for others than Claude Code and Codex, it only says what to put where',
+        'except for Claude Code and Codex, setup only prints instructions',
       ).choices(AGENTS),
     )
     .option('--yes', 'ask nothing: for scripts')
@@ -127,7 +127,8 @@ async function removeSetup(
   const effect = `${client.name} then runs all commands without meshwork.`;
   await changeWithConsent(context, changes, { effect, hasAgreed });
 
-  const state = changes.length > 0 ? 'no longer has anything of meshwork' : 'had nothing of setup';
+  const state =
+    changes.length > 0 ? 'no longer has anything of meshwork' : 'had no meshwork entries';
   const summary = `${client.name} ${state} in its settings`;
   printOutcome(context, { agent, changes, notices, summary });
 }

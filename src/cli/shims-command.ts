@@ -11,7 +11,7 @@ export function addShimsCommand(program: CliCommand): void {
   program
     .subcommand(
       'shims',
-      'print lines that have make, npm and other heavy commands of a shell share slots and find the best node',
+      'print shell code that routes make, npm and other heavy commands through meshwork, to the best node',
     )
     .addArgument(
       new Argument('<shell>', 'the shell that reads the lines').choices(Object.keys(SHELL_CODE)),

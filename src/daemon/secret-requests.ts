@@ -201,13 +201,13 @@ function whyTrackedAreSent(files: readonly string[]): string {
   const names = files.map((file) => escapeControls(file)).join(', ');
   const remedy =
     'name it in .meshworkignore, or take it out of git (`git rm --cached FILE`, and a line in .gitignore)';
-  return `${names}: in git's index, and what is tracked goes along with the repository; nothing was changed. To keep one here, ${remedy}`;
+  return `${names}: in git's index, and tracked files are sent with the repository; nothing was changed. To keep one here, ${remedy}`;
 }
 
 function whyDependenciesStay(path: string): string {
   const folder = escapeControls(textOfBytes(path)).slice(0, -1);
   const remedy = `name the files in it, or \`[ship] ignored = [${JSON.stringify(folder)}]\` in .meshwork.toml sends it as it is`;
-  return `${folder}: dependencies, which go along without a decision where they work; nothing was changed. To send some to every node, ${remedy}`;
+  return `${folder}: dependencies, which are sent without a decision where they work; nothing was changed. To send some to every node, ${remedy}`;
 }
 
 const existsIn = ({ root }: Project, path: string): Promise<boolean> =>

@@ -26,7 +26,7 @@ export class JobResources {
     uriTemplate: `${JOB_URI_PREFIX}{job_id}`,
     name: 'job',
     title: 'A job of the mesh',
-    description: 'How a job stands, and the end of its output',
+    description: "A job's state, and the end of its output",
     mimeType: 'application/json',
   };
   readonly #connection: DaemonConnection;
@@ -56,7 +56,7 @@ export class JobResources {
 export const jobResource = (job: string): Resource => ({
   uri: `${JOB_URI_PREFIX}${job}`,
   name: `job ${job}`,
-  description: 'How the job stands, and the end of its output',
+  description: "The job's state, and the end of its output",
 });
 
 function listedResource(record: JobRecord): Resource {

@@ -371,7 +371,7 @@ Use cluster_bash for builds, tests, type checks and linters over about 5 s, unle
 
 - Pass an absolute cwd inside the project.
 - Shell state does not persist: cd, variables and functions last for one command. stdin is empty. What a command leaves running is ended when it exits.
-- cluster_bash keeps unknown scripts here until one run has computed for 5 s; parallel_execute sends them out at once. A command leaves only for a machine of the same platform and tool versions. The project's files go along, uncommitted edits included, and what the command changes comes back. changes lists what returned, what is held back and what was left there (outputs brings it). job_diff shows it, job_undo takes it back.
+- cluster_bash keeps unknown scripts here until one passes after 5 s of work; parallel_execute sends them out at once. Commands are offloaded only to machines of the same platform and tool versions. The project's files are sent, uncommitted edits included, and changes are copied back. changes lists what returned, what is held back and what was left there (outputs brings it). job_diff shows it, job_undo takes it back.
 - Read notices before you trust a pass or a failure. executed_on and route say where it ran and why.
 - If a failure on another machine concerns missing tools, variables, files or localhost, run it again with auto_route false before you edit code.
 - state "running" or "queued": it took longer than wait_s and goes on. Do not start it again: job_output with its job_id, until "end" and tail gives its exit code and last lines. background true returns the id at once. A call that timed out at the client goes on, too: job_list finds its id. job_cancel ends a job.

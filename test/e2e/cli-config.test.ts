@@ -19,7 +19,7 @@ const ofDaemon = () => mesh.node('desk').ask((api) => api.call('settings', {}));
 
 it('a setting that holds at once is said to, and the daemon has it', async () => {
   expect(await printed('config', 'set', 'route.os', 'any')).toBe(
-    'route.os = "any" (was "same"); it holds already\n',
+    'route.os = "any" (was "same"); it applies already\n',
   );
   expect((await ofDaemon()).route_os).toBe('any');
 });

@@ -111,12 +111,15 @@ describe('what a command has changed', () => {
   });
 
   it.each([
-    ["run --on tower -- 'touch a b'", '2 files came back (a, b)'],
+    ["run --on tower -- 'touch a b'", '2 files copied back (a, b)'],
     [
       "run --on tower -- 'touch a b c d e; rm README'",
-      '5 files came back (a, b, c and 2 more); README deleted',
+      '5 files copied back (a, b, c and 2 more); README deleted',
     ],
-    ["map --on tower -j 1 -- 'echo {} | tee {} > last' ::: a b", '3 files came back (a, last, b)'],
+    [
+      "map --on tower -j 1 -- 'echo {} | tee {} > last' ::: a b",
+      '3 files copied back (a, last, b)',
+    ],
   ])(
     'what a command has changed is named at a terminal: `%s` ends with "%s"',
     async (typed, line) => {

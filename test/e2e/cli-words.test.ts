@@ -132,7 +132,7 @@ describe('a mesh that stays as it is', () => {
 
   it('the CLI points out an option that stands behind the program', async () => {
     expect((await said(desk, 'run', 'false', '--on', 'laptop')).err).toContain(
-      '--on stands behind `false`',
+      '--on comes after `false`',
     );
   });
 

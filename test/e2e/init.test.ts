@@ -134,7 +134,7 @@ it('a check that has differed on a node is offloaded after the step that `init` 
   const project = shop({ 'a.test.js': "require('node:fs').readFileSync('.git/mark');" });
   writeTree(project.cwd, { '.git/mark': '' });
   const { shown } = await project.init('--yes');
-  expect(shown).toContain("→ mend what differs on tower, and run `meshwork init 'npm run test'");
+  expect(shown).toContain("→ fix what differs on tower, and run `meshwork init 'npm run test'");
 
   writeTree(project.cwd, { 'a.test.js': 'setTimeout(() => {}, 1100);' });
   expect((await project.init('--yes', 'npm run test')).shown).toContain('Is offloaded to tower');
@@ -205,7 +205,7 @@ it('`os = "any"` is offered once all checks have agreed on another platform', as
   const project = shop();
   const { shown } = await project.atTerminal([LIST, '\r'], ['Set it?', 'y\r']);
 
-  expect(shown).toContain('All checks have passed alike on builder');
+  expect(shown).toContain('All checks have also passed on builder');
   expect(project.settings()).toBe('[route]\nos = "any"\n');
 });
 

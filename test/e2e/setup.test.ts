@@ -139,7 +139,7 @@ describe.each(['claude', 'codex'])('setup %s', (agent) => {
   });
 
   it('a second `setup --remove` says that there was nothing to remove', async () => {
-    expect((await setUpAndRemoved()).secondRemoval).toMatch(/^0: .* had nothing of setup/);
+    expect((await setUpAndRemoved()).secondRemoval).toMatch(/^0: .* had no meshwork entries/);
   });
 });
 

@@ -150,7 +150,7 @@ describe('meshwork uninstall', () => {
     const { dryRun } = await whileJobRuns();
     for (const words of [
       'on tower: the copies',
-      `the shelf of ${root}/desk/app`,
+      `the undo data of ${root}/desk/app`,
       `refs/meshwork and notes in ${root}/desk/app/.git`,
       '.codex/hooks.json',
       `job ${running} (`,

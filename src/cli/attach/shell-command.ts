@@ -36,7 +36,7 @@ export function addShellCommand(program: CliCommand): void {
       '--no-record',
       'keep none of its output; otherwise every node of the mesh can read it with `logs`',
     )
-    .option('--no-ports', 'open none of its TCP ports here, and lead none of this machine to it')
+    .option('--no-ports', 'forward no TCP ports between it and this machine')
     .option('--no-sync', 'send no files, and open the shell in the home of that node')
     .allowExcessArguments()
     .example('meshwork shell laptop', "echo 'uname -a' | meshwork shell")

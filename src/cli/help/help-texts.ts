@@ -118,7 +118,7 @@ export const DAILY_HELP = `Usage: meshwork COMMAND
   logs [JOB]        print the output of a job
   attach [JOB]      join a running job
   cancel JOB…       end jobs
-  ports             list, open or close ports that lead to other nodes
+  ports             list, open or close ports forwarded to other nodes
   cp NODE:PATH .    copy files from or to another node
   undo              take back what the last job changed
 

@@ -10,7 +10,7 @@ const RUNS_CHARS_MAX = 1000;
 const QUESTION =
   'Enter compares the ticked ones on each node. Type numbers to tick or untick, or `none`: ';
 const ABOUT_UNKNOWN =
-  'Tick a script with unknown programs only if it changes nothing outside the project. If it passes alike on another node and would still stay here, it is listed under [classes] heavy in .meshwork.toml.';
+  'Tick a script with unknown programs only if it changes nothing outside the project. If it also passes on another node and would still stay here, it is listed under [classes] heavy in .meshwork.toml.';
 
 export interface Choice extends ProjectLine {
   readonly isGiven: boolean;

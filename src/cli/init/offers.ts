@@ -43,7 +43,7 @@ export async function offerAnyOs(
 
   const names = namesOf(agreeing.map((node) => `${node.name} (${platformOf(node)})`));
   const change = { path: ['route', 'os'], value: 'any' } as const;
-  await offer(session, `All checks have passed alike on ${names}.`, change, EFFECT_OF_ANY_OS);
+  await offer(session, `All checks have also passed on ${names}.`, change, EFFECT_OF_ANY_OS);
 }
 
 /** Where each machine keeps its own build, `cargo test` stays for the programs that it also builds. */

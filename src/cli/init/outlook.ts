@@ -82,7 +82,7 @@ export async function outlookOf(
   }
   const differing = others.filter(({ verdict }) => verdict === 'differs').map(({ node }) => node);
   if (differing.length > 0)
-    return stays(route, `mend what differs on ${namesOf(differing)}, and ${runInit}`);
+    return stays(route, `fix what differs on ${namesOf(differing)}, and ${runInit}`);
   return stays(route, report.steps?.join('; and ') || null);
 }
 

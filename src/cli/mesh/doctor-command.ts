@@ -14,7 +14,7 @@ export function addDoctorCommand(program: CliCommand, examine: Examine): void {
   program
     .subcommand(
       'doctor',
-      'look for faults of this machine and its peers, and show how to mend them; changes nothing',
+      'look for faults of this machine and its peers, and show how to fix them; changes nothing',
     )
     .option(
       '--try',

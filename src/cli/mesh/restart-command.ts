@@ -205,7 +205,7 @@ function throwIfStillStarting({ home }: CliContext): void {
 function leftDown({ home }: CliContext, error: unknown, howToStart: string): MeshError {
   // The marker stays, since a start that fails without it ends the jobs.
   ifThere(() => utimesSync(home.restarting, 0, 0));
-  const remedy = `Its settings are in ${home.config}. Mend the cause, and ${howToStart}`;
+  const remedy = `Its settings are in ${home.config}. Fix the cause, and ${howToStart}`;
   return withSequel(
     error,
     `This node is down now, and its jobs run on only for a while. ${remedy}`,

@@ -44,7 +44,7 @@ export function addAddCommand(program: CliCommand): void {
     )
     .option(
       '--ssh-option <word>',
-      'a word for ssh before the host, such as -p2222; may be repeated',
+      'an ssh argument before the host, such as -p2222; may be repeated',
       collect,
     )
     .example('meshwork add --service ada@tower')

@@ -62,7 +62,7 @@ function addUnmarkCommand(program: CliCommand): void {
   program
     .subcommand(
       'unmark',
-      'let a command go again to nodes on which it has failed, or has left processes running',
+      'offload a command again to nodes on which it has failed, or has left processes running',
     )
     .argument('<id>', 'the mark, as `explain` names it')
     .example('meshwork unmark 3f9c0a17d2b4e865')

@@ -59,12 +59,12 @@ export function addShelfCommands(program: CliCommand): void {
   program
     .subcommand(
       'apply',
-      'bring changes of a job that were held back or undone; what was changed since stays',
+      'apply changes of a job that were held back or undone; what was changed since stays',
     )
     .argument('<job>', jobId, givenJobId)
     .argument(
       '[path...]',
-      "bring only these files or folders, even where the job's version lost a conflict",
+      "apply only these files or folders, even where the job's version lost a conflict",
     )
     .example('meshwork apply 01JD8Z3K', 'meshwork apply 01JD8Z3K src/main.c')
     .runs(applyCommand);

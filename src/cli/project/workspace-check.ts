@@ -22,9 +22,9 @@ const SIDES: Readonly<Record<ReportedDifference['side'], string>> = {
 
 const REASONS: Readonly<Record<DifferenceReason, string>> = {
   changed_here: 'changed here; the next command there gets it',
-  not_home_yet: 'changed by a command whose changes are not home yet',
-  postponed: 'changed there, and could not come home yet; the next command there tries again',
-  held: 'changed there, and held on the shelf here; the next command there gets your version',
+  not_home_yet: 'changed by a command, and not copied back yet',
+  postponed: 'changed there, but not copied back yet; the next command there tries again',
+  held: 'changed there, and held back for `apply`; the next command there gets your version',
   rebase: 'changed there, and waits for the end of a rebase, a bisect or the like here',
   withdrawn: 'a secret that is no longer sent; the next command there removes it',
   install_due:
@@ -36,20 +36,20 @@ const REASONS: Readonly<Record<DifferenceReason, string>> = {
   option: 'left out by --exclude',
   secret: 'a secret that is not sent',
   dependency: 'dependencies, which each side installs itself',
-  made_there: "dependencies that a command has made there, and that don't travel",
+  made_there: 'dependencies that a command has made there, and that are not copied',
   cache: 'a cache that its tool makes again',
   outward: 'a link here that leads out of the project',
   work_tree: 'a git work tree, which is a project of its own',
   unreadable: "can't be read",
-  too_many: 'has too many files to travel',
-  special: "a FIFO, socket, device or name that can't travel",
+  too_many: 'has too many files to copy',
+  special: "a FIFO, socket, device or name that can't be copied",
   other_place: 'a build that works only on the platform and at the path where it was made',
-  over_budget: 'too large to travel unless you name the node',
-  same_name: 'one of the disks takes its name for another one in the project',
+  over_budget: 'too large to send unless you name the node',
+  same_name: 'on one of the disks its name collides with another in the project',
   tool_record: "a tool's record of its work, which holds for one side only",
-  jj_state: "jj's own state, which never comes home; the next command there gets yours",
-  git_stays: 'a repository that does not travel',
-  never_travels: 'a ref or an entry of the index of a kind that does not travel',
+  jj_state: "jj's own state, which is not copied back; the next command there gets yours",
+  git_stays: 'a repository that is not copied',
+  never_travels: 'a kind of ref or index entry that is not copied',
   temporary: 'a temporary file of meshwork',
 };
 
@@ -106,11 +106,11 @@ function remediesOf(differences: readonly ReportedDifference[], node: string): s
   const remedies: string[] = [];
   if (!faults.every(isPassedOver))
     remedies.push(
-      `The next command on ${node} gets your version. What it replaces there is kept on the shelf here.`,
+      `The next command on ${node} gets your version. What it replaces there is saved on this machine.`,
     );
   if (faults.some(isPassedOver))
     remedies.push(
-      `Rounds pass over what they take for something else. Remove the project's tree by \`meshwork workspaces rm\` on ${node}, so that the next command sends it anew.`,
+      `Syncing skips some files by mistake. Remove the project's copy with \`meshwork workspaces rm\` on ${node}, so that the next command sends it anew.`,
     );
   return remedies;
 }

@@ -101,8 +101,8 @@ function withFiles(soFar: SomeFiles, names: readonly string[], count: number): S
 }
 
 /**
- * `a.c came back`, or `5 files came back (a.c, b.c, c.c and 2 more)`. Nothing if there are no such
- * files.
+ * `a.c copied back`, or `5 files copied back (a.c, b.c, c.c and 2 more)`. Nothing if there are no
+ * such files.
  */
 function clauseOf({ count, names }: SomeFiles, what: string): string[] {
   if (count === 0) return [];
@@ -111,11 +111,11 @@ function clauseOf({ count, names }: SomeFiles, what: string): string[] {
   return [count === 1 ? `${listed} ${what}` : `${filesText(count)} ${what} (${listed})`];
 }
 
-/** Such as `ignored files changed in target/ (312), dist/ (4)`, or nothing. */
+/** Such as `git-ignored files copied back to target/ (312), dist/ (4)`, or nothing. */
 function ignoredClause(ignored: CountsByFolder, what: string): string[] {
   const folders = Object.entries(ignored).map(([folder, count]) => `${folder} (${count})`);
   if (folders.length === 0) return [];
-  return [`ignored files ${what} in ${namesOf(folders, folders.length, NAMES_SHOWN_MAX)}`];
+  return [`git-ignored files ${what} ${namesOf(folders, folders.length, NAMES_SHOWN_MAX)}`];
 }
 
 export function returnedLine({
@@ -127,10 +127,10 @@ export function returnedLine({
   heldBack,
 }: ChangeTotals): string | null {
   const clauses = [
-    ...clauseOf(returned, 'came back'),
+    ...clauseOf(returned, 'copied back'),
     ...clauseOf(deleted, 'deleted'),
-    ...ignoredClause(ignored, 'changed'),
-    ...ignoredClause(ignoredDeleted, 'deleted'),
+    ...ignoredClause(ignored, 'copied back to'),
+    ...ignoredClause(ignoredDeleted, 'deleted in'),
     ...clauseOf(conflicts, 'changed here too').map(
       (clause) => `${clause}: one version was kept aside`,
     ),

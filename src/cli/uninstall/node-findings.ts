@@ -124,7 +124,7 @@ function removedCopiesAndShelves({ workspaces, projects }: WorkspacesReport): st
   });
   const shelves = projects.map(
     ({ root, bytes }) =>
-      `the shelf of ${root} (${formatSize(bytes)}): the versions that \`undo\` would bring back`,
+      `the undo data of ${root} (${formatSize(bytes)}): the versions that \`undo\` would bring back`,
   );
   return [...copies, ...shelves];
 }

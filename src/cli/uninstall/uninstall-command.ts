@@ -63,10 +63,10 @@ export function addUninstallCommand(program: CliCommand): void {
     )
     .option(
       '-y, --yes',
-      'do not ask; it still refuses while jobs run or changes have not come home',
+      'do not ask; it still refuses while jobs run or changes await copying back',
     )
     .option('--dry-run', 'only show what would be removed')
-    .option('--force', 'also end running jobs, and give up changes that have not come home')
+    .option('--force', 'also end running jobs, and discard changes not yet copied back')
     .example('meshwork uninstall --dry-run')
     .runs(uninstallCommand);
 }

@@ -16,7 +16,7 @@ import { linesOnlyIn } from './outputs.ts';
 import { runOnce, type SingleRun, specOn, throwIfStopped } from './single-run.ts';
 
 const IN_SNAPSHOT =
-  'it ran in a snapshot, since the usual copy of the project is in use, so nothing was learned';
+  'it ran in a snapshot, since the usual copy of the project is in use, so routing is unchanged';
 
 interface Comparing {
   readonly api: ApiClient;

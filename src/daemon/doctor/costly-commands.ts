@@ -57,6 +57,6 @@ async function stillStays(api: Api, self: string, { command, cwd }: CauseTotal):
 
 function secondTriesFindings({ confirming_tries: { commands, ms } }: StatsReport): Finding[] {
   if (commands < CONFIRMING_TRIES_MIN) return [];
-  const found = `the last ${commands} have only confirmed a failure, and took ${formatDuration(ms)} here (${seeStats()}). \`${cliCommand('init')}\` spares most of them, if you run it while the checks pass. A setting lets a check's failure on another node count at once, but then a library or browser that is missing there can look like a red test`;
+  const found = `the last ${commands} have only confirmed a failure, and took ${formatDuration(ms)} here (${seeStats()}). \`${cliCommand('init')}\` avoids most of them, if you run it while the checks pass. A setting lets a check's failure on another node count at once, but then a library or browser that is missing there can look like a red test`;
   return [advice('second tries', found, cliCommand('config set jobs.second_try if_lacking'))];
 }

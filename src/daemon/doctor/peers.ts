@@ -129,7 +129,7 @@ export async function whyRefuses(
   const drained = 'is drained: it takes no new jobs of others';
   const texts = reasons.map(({ code, text }) => (code === 'draining' ? drained : text));
   return {
-    text: texts.join('; ') || (error?.message ?? 'no reason is told'),
+    text: texts.join('; ') || (error?.message ?? 'it gave no reason'),
     isFault: reasons.length === 0 || reasons.some(({ code }) => !HARMLESS_REFUSALS.has(code)),
   };
 }

@@ -117,7 +117,7 @@ const PROCESSES_ADVISED = PROCESSES_MIN * 8;
  */
 export function limitsFinding(pid: number): Finding {
   const limits = limitsOf(pid);
-  if (limits === null) return pass('limits', 'are not told by this system');
+  if (limits === null) return pass('limits', 'are unknown on this system');
   const files = limits['n']?.soft ?? UNLIMITED;
   const processes = limits['u']?.soft ?? UNLIMITED;
   const restart = cliCommand('restart');

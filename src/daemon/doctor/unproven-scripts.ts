@@ -5,7 +5,7 @@ import { namedLinesOf } from '../../client/project/candidate-lines.ts';
 import { EXAMINED_MAX, readLine } from '../../client/project/project-lines.ts';
 import { classListsWith } from '../../commands/rules/classes/class-lists.ts';
 import { SmallFileReader } from '../../platform/files/small-file-reader.ts';
-import { PROJECT_CLASSES_MAX } from '../../protocol/limits.ts';
+import { LONG_WORK_S, PROJECT_CLASSES_MAX } from '../../protocol/limits.ts';
 import type { Config } from '../../settings/config-schema.ts';
 import { checkProjectSettings, PROJECT_SETTINGS_NAME } from '../../sync/origin/project-settings.ts';
 import { cliCommand, countOf } from '../../util/index.ts';
@@ -34,7 +34,7 @@ export async function unprovenScriptsFinding(
   const list = lines.map((line) => JSON.stringify(line)).join(', ');
   return advice(
     'own scripts',
-    `${root} has ${countOf(unproven.length, 'script')} that only a name calls a check or a build. Such a script runs here until it has computed. List those that don't act on this machine, and they may leave at once. \`${cliCommand('init')}\` tries and lists them for you, and \`${cliCommand('stats')}\` shows how long they ran here`,
+    `${root} has ${countOf(unproven.length, 'script')} named like a check or a build, but with unknown programs. Each runs locally until it passes after ${LONG_WORK_S} s of work. To offload those that change only the project, list them, or let \`${cliCommand('init')}\` do it. \`${cliCommand('stats')}\` shows how long they ran here`,
     `under [classes] in ${join(root, PROJECT_SETTINGS_NAME)}: heavy = [${list}]`,
   );
 }

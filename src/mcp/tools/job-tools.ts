@@ -62,7 +62,7 @@ const outputArguments = z.strictObject({
 export const jobOutput = defineTool({
   name: 'job_output',
   title: 'Output and state of a job',
-  description: `Says how a job stands, with its stdout and stderr in their order. Use it for a job that goes on, instead of starting it again: until "end" with tail gives the exit code and the last lines. grep searches a long output.`,
+  description: `Gives a job's state, with its stdout and stderr in their order. Use it for a job that goes on, instead of starting it again: until "end" with tail gives the exit code and the last lines. grep searches a long output.`,
   arguments: outputArguments,
   outputSchema: jobOutputSchema,
   readOnly: true,

@@ -37,7 +37,7 @@ type RunArguments = PlacementArguments & WaitArguments;
 export const clusterBash = defineTool({
   name: 'cluster_bash',
   title: 'Run a command on the best machine',
-  description: `Runs a shell command on the best capable machine of the user's own mesh, which may be this one. Use it for builds, tests and linters over about 5 seconds, and for docker or podman if the plain shell lacks them; use the plain shell for git, servers, installs and quick commands. Unknown scripts stay here until one run has computed for 5 s. With split true, a long test suite runs on all machines at once. The project's files go along, and changes come back. Every call is a new shell with empty stdin, and what it leaves running is ended. Long output is cut for you: do not pipe into tail, which hides the exit code.
+  description: `Runs a shell command on the best capable machine of the user's own mesh, which may be this one. Use it for builds, tests and linters over about 5 seconds, and for docker or podman if the plain shell lacks them; use the plain shell for git, servers, installs and quick commands. Unknown scripts stay here until one passes after 5 s of work. With split true, a long test suite runs on all machines at once. The project is sent, and changes are copied back. Every call is a new shell with empty stdin, and what it leaves running is ended. Long output is cut for you: do not pipe into tail, which hides the exit code.
 
 Read \`notices\` first. If state is not "finished", the command goes on: follow \`next\`, and do not start it again. If it fails on another machine for missing tools, variables, files or localhost, run it with auto_route false before you edit code.`,
   arguments: bashArguments,

@@ -52,8 +52,8 @@ test.each([
 const hintFor = (line: string) => misplacedOption(separateWords(program, line.split(' ')));
 
 test.each([
-  ['run make --on laptop', /^--on stands behind `make`.*: `meshwork run --on … -- make …`$/],
-  ['map make --need=gpu', /^--need=gpu stands behind/],
+  ['run make --on laptop', /^--on comes after `make`.*: `meshwork run --on … -- make …`$/],
+  ['map make --need=gpu', /^--need=gpu comes after/],
 ])('`%s` gets the hint that an option of meshwork stands behind the command', (line, hint) => {
   expect(hintFor(line)).toMatch(hint);
 });

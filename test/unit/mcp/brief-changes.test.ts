@@ -126,7 +126,7 @@ describe('changes for a model', () => {
 
   it('changes for a model are announced in the instructions', () => {
     expect(INSTRUCTIONS).toContain(
-      'files go along, uncommitted edits included, and what the command changes',
+      'files are sent, uncommitted edits included, and changes are copied back',
     );
   });
 

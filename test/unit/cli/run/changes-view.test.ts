@@ -42,7 +42,7 @@ describe('what became of the files, on a terminal', () => {
       const returned = Array.from({ length: 10 }, (_, index) => `out-${round + index}`);
       totals = addChanges(totals, { ...NONE, returned }, 'b');
     }
-    expect(returnedLine(totals)).toBe('2000 files came back (out-0, out-1, out-2 and 1997 more)');
+    expect(returnedLine(totals)).toBe('2000 files copied back (out-0, out-1, out-2 and 1997 more)');
   });
 
   const ofEachKind = addChanges(
@@ -60,7 +60,7 @@ describe('what became of the files, on a terminal', () => {
 
   test('the summary of changes has a clause for each kind of change', () => {
     expect(changesLines(ofEachKind, '')).toEqual([
-      '2 files came back (a, b); c deleted; d changed here too: one version was kept aside; e held back',
+      '2 files copied back (a, b); c deleted; d changed here too: one version was kept aside; e held back',
       "build/ (12 files, 3.4 MiB) stayed on b: to bring it back, run the command with --out 'build/**'",
     ]);
   });
@@ -85,19 +85,21 @@ describe('what became of the files, on a terminal', () => {
     const summary = { returned: ['a.c'], deleted: [], more: NONE_OMITTED, ignored: { 'out/': 5 } };
     const changes = { ...NONE, returned: ['a.c', 'out/a.o'], summary };
     const ofTwoJobs = addChanges(addChanges(EMPTY_TOTALS, changes, 'b'), changes, 'c');
-    expect(returnedLine(ofTwoJobs)).toBe('a.c came back; ignored files changed in out/ (10)');
+    expect(returnedLine(ofTwoJobs)).toBe(
+      'a.c copied back; git-ignored files copied back to out/ (10)',
+    );
   });
 
   test('the summary of changes says of deleted products that they were deleted', () => {
     const summary = { ...NONE, more: NONE_OMITTED, ignored: {}, ignored_deleted: { 'out/': 5 } };
     const totals = addChanges(EMPTY_TOTALS, { ...NONE, deleted: ['out/a.o'], summary }, 'b');
-    expect(returnedLine(totals)).toBe('ignored files deleted in out/ (5)');
+    expect(returnedLine(totals)).toBe('git-ignored files deleted in out/ (5)');
   });
 
   test('the summary of changes names the one file that came back', () => {
     expect(
       changesLines(addChanges(EMPTY_TOTALS, { ...NONE, returned: ['src/a.c'] }, 'b'), ''),
-    ).toEqual(['src/a.c came back']);
+    ).toEqual(['src/a.c copied back']);
   });
 
   test.each([
@@ -124,7 +126,7 @@ describe('what became of the files, on a terminal', () => {
   }
 
   test('the summary of a batch names each file once', () => {
-    expect(summaryOfFiveLikeJobs()[0]).toBe('a came back');
+    expect(summaryOfFiveLikeJobs()[0]).toBe('a copied back');
   });
 
   test('the summary of a batch names a folder once for each node, in at most three lines', () => {
