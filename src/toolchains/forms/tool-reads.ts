@@ -1,8 +1,8 @@
 import type { UserSettings } from './user-settings.ts';
 
 /**
- * What a tool reads, writes and runs beyond its arguments (docs/reference/placement.md, "What tools
- * read besides").
+ * What a tool reads, writes and runs beyond its arguments (docs/reference/placement.md, "What if my
+ * command uses files outside the project?").
  */
 export interface ToolReads {
   /**

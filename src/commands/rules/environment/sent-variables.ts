@@ -124,7 +124,7 @@ interface Verdict {
 
 /**
  * Chooses which variables of a submitter go to another node (docs/reference/commands.md,
- * "Environment of a command").
+ * "Why is my variable missing on the other machine?").
  */
 export function filterEnv(given: Submitter): PassedOn {
   const submitter = { ...given, variables: withoutServers(given.variables), login: loginOf(given) };
