@@ -1,5 +1,3 @@
-// How a node reports the files that exist only in a tree there, and that keep it from removing that
-// tree.
 import { z } from 'zod';
 import { cliCommand, escapeControls, namesOf, quoteWord } from '../../util/index.ts';
 import { leftThereSchema } from './changes.ts';

@@ -1,4 +1,3 @@
-// What the user is told at the end of a job about files that did not travel.
 import { cliCommand, type JobId, namesOf } from '../../util/index.ts';
 import { ASK_YOUR_USER } from '../../commands/rules/secrets/secret-files.ts';
 import type { Outcome } from '../../protocol/jobs/jobs.ts';

@@ -40,8 +40,8 @@ const LONG_ROUND_MS_MIN = 5000;
 /** Long rounds may also fail without end, as when a crashed git has left its lock behind. */
 const LONG_ROUNDS_MAX = 20;
 /**
- * An item of a batch that succeeds sooner than this after its start waits, so that several items
- * share one round.
+ * If an item of a batch succeeds within this time, its round waits for the rest of the time, so
+ * that several items share one round.
  */
 const LINGERS_MS = 1000;
 /**
@@ -70,7 +70,9 @@ export interface ReturnResult {
   /** What has become of the missing changes. Absent if that is not known. */
   readonly fate?: { readonly kind: 'lost' } | { readonly kind: 'waiting'; readonly job: JobId };
   readonly doubts?: RoundOutcome['doubts'];
-  /** What the verdict needs to know of the job. Absent if it has no doubts to be judged. */
+  /**
+   * The facts about the job by which its `doubts` are judged. Absent if there are none to judge.
+   */
   readonly doubted?: DoubtedJob;
   readonly hasChangedTracked?: RoundOutcome['hasChangedTracked'];
   readonly advice?: RoundOutcome['advice'];
@@ -78,7 +80,10 @@ export interface ReturnResult {
   readonly olderPrograms?: RoundOutcome['olderPrograms'];
 }
 
-/** The real path of a tree without a view, and that of its project. */
+/**
+ * The real paths of a tree and of its project, if the node can't show the tree at the project's
+ * path.
+ */
 interface OtherPath {
   readonly there: string;
   readonly here: string;
@@ -102,7 +107,10 @@ export class JobEnds {
   readonly #jobs: TreeJobs;
   /** The jobs whose changes somebody waits for. */
   readonly #awaitedJobs = new Map<JobId, AbortController>();
-  /** The rounds that shelve the changes of late ends, by the names of their attempts. */
+  /**
+   * By attempt name, the rounds that shelve the changes of attempts which ended after they were
+   * given up.
+   */
   readonly #holdingRounds = new Map<string, Promise<unknown>>();
 
   constructor(rounds: RoundQueue, jobs: TreeJobs) {
@@ -120,7 +128,6 @@ export class JobEnds {
     return { there: job.treePath, here: job.terms.scan.project.root };
   }
 
-  /** Whether the attempt's changes would be mixed with those of another. */
   sharesTree(key: AttemptKey): boolean {
     const job = this.#jobs.get(key);
     return job !== null && this.#rounds.jobsIn(job.terms).length > 1;
@@ -168,7 +175,8 @@ export class JobEnds {
 
     this.#jobs.updateInMemory(key, { awaitsProducts: false, cutOffEnd: undefined });
     if (job.stage === 'done' && awaitsBusyBuild(job, round)) {
-      // Whatever is built here from now on must not be replaced when these products come at last.
+      // The job no longer counts as a build, so that its products, when they arrive at last, do not
+      // replace what is built here from now on.
       this.#jobs.update(key, { purpose: undefined });
       const why = `another program is at work in ${namesOfPaths(round.busyBuilds ?? [])}`;
       const text = heldNotice(job.job, job.terms.nodeName, why);
@@ -275,9 +283,9 @@ export class JobEnds {
   }
 
   /**
-   * Has rounds treat a lost attempt as running, until its end comes or `finished` is called.
-   * Otherwise a round that is quicker than that end would hold its changes as those of a job that
-   * was cut off.
+   * Makes rounds treat a lost attempt as running, until its end is reported or `finished` is
+   * called. Otherwise a round that comes before that report would hold its changes, as if it had
+   * been cut off.
    */
   expectEnd(key: AttemptKey): void {
     if (this.#jobs.get(key)?.stage !== 'lost') return;
@@ -460,7 +468,10 @@ const withDoubt = (result: ReturnResult, doubt: Doubt): ReturnResult => ({
   doubts: [...(result.doubts ?? []), doubt],
 });
 
-/** The exit code of a check, of a live job such as a shell, and of a failure stands without them. */
+/**
+ * Whether the job has only succeeded once its products are copied back. A check, a live job such as
+ * a shell, and a failed job keep their exit code without them.
+ */
 const needsProducts = ({ purpose, isLive, isCompared }: TreeJob, outcome: Outcome): boolean =>
   hasPassed(outcome) && purpose !== 'check' && !isLive && isCompared !== true;
 

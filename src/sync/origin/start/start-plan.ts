@@ -1,4 +1,3 @@
-// Decides which dependencies a job's tree is sent and which its node installs, and tells the user.
 import { RELATIVE_FILES_REMEDY } from '../../../commands/index.ts';
 import type { PrepareStep } from '../../../protocol/sync/tree-session.ts';
 import { ok, type Result } from '../../../util/index.ts';
@@ -17,7 +16,6 @@ export interface StartPlan {
   readonly neededSteps: readonly PrepareStep[];
   /** What the executor runs before the command: the needed steps and those on demand, or none. */
   readonly installSteps: readonly PrepareStep[];
-  /** What the job's client is told of this plan when the tree is ready. */
   readonly notices: readonly string[];
 }
 
@@ -82,7 +80,6 @@ function withheldIgnoredNotices({ nodeName, scan }: TreeTerms): string[] {
   return [`${nodeName} has another platform, so it does not get what \`[ship] ignored\` names`];
 }
 
-/** Tells the user which new steps the node will run, or that a shell starts without them. */
 export function announceInstall(
   { projects, announce }: Pick<JobStartsOptions, 'projects' | 'announce'>,
   { key, spec, node, nodeName }: LeasedJob,

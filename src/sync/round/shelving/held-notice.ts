@@ -1,4 +1,3 @@
-// Words the notice about held changes: what is held, why, and how to get it.
 import type { HoldReason } from '../../rules/round/held-changes.ts';
 import type { RoundRequest } from '../../thread/origin-interface.ts';
 import { namesOfPaths, pluralize, quotedCommand } from '../notices/report.ts';

@@ -116,7 +116,6 @@ export class ShelfWriter {
     }));
   }
 
-  /** Closes the set `came home`, reports conflicts and held changes, and writes conflict copies. */
   close(): void {
     this.closeUndoSet();
     for (const { set } of this.#openSets.values()) {
@@ -157,7 +156,6 @@ export class ShelfWriter {
     return byPreference.find((candidates) => candidates.length > 0) ?? madeUp;
   }
 
-  /** Changes this round's set for a reason, or begins it, and writes it to the disk. */
   #updateSet(why: ShelfSet['why'], update: (set: ShelfSet) => ShelfSet): void {
     const openSet = this.#openSets.get(why);
     const set = update(openSet?.set ?? this.#emptySet(why));

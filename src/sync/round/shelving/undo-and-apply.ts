@@ -22,11 +22,9 @@ import { moveUnrecordedFiles } from './unrecorded-files.ts';
 import { unshelveFiles } from './unshelve-files.ts';
 import type { Unshelving } from './unshelve-plan.ts';
 
-/** A set on the shelf of which something is to be applied or undone. */
 interface DueSet {
   readonly id: string;
   readonly set: ShelfSet;
-  /** Those of its files that are due. */
   readonly files: readonly ShelfFile[];
 }
 

@@ -41,7 +41,6 @@ interface RecordedVersions {
   readonly wanted: Entries;
 }
 
-/** What becomes of the unrecorded files in renamed folders. */
 interface MovePlan {
   /** The moves by which all of them would follow their folders. */
   readonly needed: readonly Rename[];

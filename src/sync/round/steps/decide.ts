@@ -143,8 +143,7 @@ async function findOpenFiles(
   plan: Plan,
 ): Promise<Decided['open']> {
   const { states } = situation;
-  // An outward round writes only logs here. In the tree it writes only files that no job has
-  // changed.
+  // An outward round writes only logs here. In the tree it writes only files that are unchanged.
   const isOutward = request.kind === 'outward';
   const mattersHere = (planned: MaybeEntry, path: string): boolean =>
     !hasSameContent(planned, states.here.get(path)) && (!isOutward || isLog(path));
