@@ -21,7 +21,7 @@ export function enterGroup(folder: string, pid = 0): void {
 
 /**
  * A cgroup v2 group with all processes of one attempt, even those that changed their session or
- * environment.
+ * environment. It has no controllers, so it limits and counts nothing.
  */
 export class ControlGroup {
   readonly name: string;

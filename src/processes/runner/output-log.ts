@@ -70,7 +70,7 @@ export const offsetIn = (offsets: Offsets, stream: LogStream): number =>
  * The output of an attempt: an append-only log on the disk, in segments, with the result as its
  * last record. If the log is full, it drops segments from its middle, unless `mayDrop` forbids
  * that. Offsets still count the dropped bytes. If the disk refuses output, the log keeps it in
- * memory for readers that must not miss it.
+ * memory for readers that must not miss it. It is never fsynced, so a power cut may lose its end.
  */
 export class OutputLog {
   readonly folder: string;
