@@ -4,8 +4,8 @@ import { formatDuration, MS_PER_SECOND, cliCommand, shortened } from '../../util
 import type { JobSpec } from '../../protocol/jobs/job-spec.ts';
 import type { NodeAway, JobRecord } from '../../protocol/jobs/job-record.ts';
 
-export const DAEMON_DOWN =
-  'the daemon of this node went down: what had been started of the command was ended';
+export const originDownText = (node: string): string =>
+  `the daemon of ${node} went down: what had been started of the command was ended`;
 
 export const executorDownText = (node: string): string =>
   `${node} ended the command before it was done, as it went down: it ran in part`;

@@ -21,10 +21,10 @@ import {
   shownCommand,
 } from '../../executor/job-end.ts';
 import {
-  DAEMON_DOWN,
   executorDownText,
   originAwayText,
   originAwayTextWithAdvice,
+  originDownText,
   waitsLong,
 } from '../../rules/node-away-text.ts';
 import { NO_RECORD, SHELL_COMMAND } from '../../rules/run-object.ts';
@@ -273,7 +273,7 @@ function endOf(
     return endOfOutcome(result.ended.outcome, result.place);
 
   // The job was cancelled, before or while it ran. Its end depends on who did that.
-  if (lostBecause !== null) return endOfLoss(lostBecause);
+  if (lostBecause !== null) return endOfLoss(lostBecause, origin.name);
   if (result.kind === 'cancelled')
     return { reason: 'cancelled', returnCode: CANCELLED_CODE, signal: null };
   if (cancelAsked) return endOfOutcome(result.ended.outcome, result.place);
@@ -286,8 +286,8 @@ function endOf(
     : lostEnd(originAwayTextWithAdvice(name, origin.name, awayMs, waitsLong(spec)));
 }
 
-const endOfLoss = (loss: Loss): JobEnd =>
-  loss.kind === 'shutdown' ? nodeDownEnd(DAEMON_DOWN) : lostEnd(loss.reason);
+const endOfLoss = (loss: Loss, originName: string): JobEnd =>
+  loss.kind === 'shutdown' ? nodeDownEnd(originDownText(originName)) : lostEnd(loss.reason);
 
 const lostEnd = (message: string): JobEnd => failedEnd('lost', 'lost', message);
 

@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, test } from 'vitest';
 import { setCommandHome } from '../../../../src/util/meshwork-command.ts';
-import { DAEMON_DOWN, executorDownText } from '../../../../src/jobs/rules/node-away-text.ts';
+import { executorDownText, originDownText } from '../../../../src/jobs/rules/node-away-text.ts';
 import { partTitle } from '../../../../src/jobs/rules/part-title.ts';
 import { runObjectOf } from '../../../../src/jobs/rules/run-object.ts';
 import { summaryOf } from '../../../../src/cli/run/run-report.ts';
@@ -61,7 +61,7 @@ describe('a job in a word or two', () => {
     },
     { facts: ended({ reason: 'timeout', return_code: null }), words: 'timeout' },
     { facts: ended({ reason: 'unknown', return_code: null }), words: 'unknown' },
-    { facts: lost(DAEMON_DOWN, 'node_down'), words: 'node went down' },
+    { facts: lost(originDownText('desk'), 'node_down'), words: 'node went down' },
     { facts: lost(executorDownText('laptop'), 'node_down'), words: 'node went down' },
     { facts: lost('its client did not come back'), words: 'lost' },
   ])('the state of a job is said as $words', ({ facts, words }) => {
