@@ -447,6 +447,12 @@ export interface DiffReport {
   /** Lines for people about branches and stashes. */
   readonly git: readonly string[];
   readonly files: readonly DiffFile[];
+  /** `undo` has something to take back, be it only an ignored file or a commit. */
+  readonly can_undo?: boolean;
+  /** `apply` without paths has something to bring. */
+  readonly can_apply?: boolean;
+  /** The job has had held changes or losers of conflicts, and none of them waits any more. */
+  readonly all_applied?: boolean;
   /**
    * For `compare`, on the first page: by path, what the held changes leave of each source. That is
    * the hash of its content, `link TARGET` or `deleted`. Null if they are too many.

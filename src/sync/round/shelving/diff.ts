@@ -13,7 +13,13 @@ import {
   type MaybeEntry,
   sizeOf,
 } from '../../rules/round/path-states.ts';
-import { type ShelfFile, type ShelfSet, shelvedIgnoredRoot } from '../../shelf/shelf.ts';
+import {
+  isUndoOnly,
+  isWaiting,
+  type ShelfFile,
+  type ShelfSet,
+  shelvedIgnoredRoot,
+} from '../../shelf/shelf.ts';
 import { Report } from '../notices/report.ts';
 import type { ProjectStore } from '../state/project-store.ts';
 import { describeGitChange } from '../../repository/describe-change.ts';
@@ -45,7 +51,17 @@ export async function diffOf(
 
   const more = remaining.length - files.length;
   const page = { job, root: store.project.root, notices: noticesOf(job, sets), git, files, more };
-  return isLaterPage ? page : { ...page, ...heldSourcesOf(remaining) };
+  return isLaterPage ? page : { ...page, ...standingOf(sets), ...heldSourcesOf(remaining) };
+}
+
+function standingOf(
+  sets: readonly ShelfSet[],
+): Pick<DiffReport, 'can_undo' | 'can_apply' | 'all_applied'> {
+  return {
+    can_undo: sets.some(({ files, git }) => [...files, ...git].some(({ isApplied }) => isApplied)),
+    can_apply: sets.some((set) => set.why !== 'conflict' && !isUndoOnly(set)),
+    all_applied: sets.some(({ why }) => why !== 'came home') && !sets.some(isWaiting),
+  };
 }
 
 function heldSourcesOf(files: readonly ShownFile[]): Pick<DiffReport, 'held_sources'> {
@@ -153,7 +169,7 @@ function replacedIgnoredFiles(sets: readonly ShelfSet[]): string[] {
   return sets
     .filter(({ why }) => why === 'came home')
     .flatMap(({ files }) => files)
-    .filter(({ before }) => isFileOrLink(before) && isProductEntry(before))
+    .filter(({ isApplied, before }) => isApplied && isFileOrLink(before) && isProductEntry(before))
     .map(({ path }) => path);
 }
 
