@@ -131,7 +131,7 @@ async function act(api: ApiClient, { job: id, action, seen, path }: Act): Promis
 
   if (action === 'cancel') {
     await api.call('cancel', { job: id });
-    return { job: id, lines: ['The job is being ended.'] };
+    return { job: id, lines: ['The job was asked to end.'] };
   }
 
   if (action === 'undo' || action === 'undo_all') return undo(api, id, action === 'undo_all');

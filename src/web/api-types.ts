@@ -6,7 +6,10 @@ import type { DiffReport, NodeReport } from '../protocol/control-reports.ts';
 import type { JobRecord } from '../protocol/jobs/job-record.ts';
 import type { LoadSample } from '../protocol/jobs/job-query.ts';
 
-/** A job is `unknown` if it had not ended when the last node that knew of it went out of reach. */
+/**
+ * A job is `unknown` if its origin has given up waiting for its executor, or if it had not ended
+ * when the last node that knew of it went out of reach. Its real result may still follow.
+ */
 export type Result = 'waiting' | 'running' | 'ok' | 'failed' | 'cancelled' | 'unknown';
 
 /** A job as lists and the time line need it. Times are in milliseconds since 1970. */
@@ -14,6 +17,7 @@ export interface Row {
   readonly id: string;
   readonly command: string;
   readonly origin: string;
+  readonly originName: string;
   /** The id of the node that runs it; null while it has none. */
   readonly node: string | null;
   readonly nodeName: string;
@@ -36,7 +40,13 @@ export interface Row {
     /** The id of the suite's batch. */
     readonly run: string;
     readonly command: string;
+    /** This job submits the parts, and ends with the result of the whole suite. */
+    readonly isWhole?: true;
   };
+  /** The id of the `map`, or of the call of an agent's tool, of which the job is one item. */
+  readonly batch?: string;
+  /** What lists show in the place of the long command of an item. The page works it out. */
+  readonly label?: string;
   /** Held changes of the job, or losers of its conflicts, wait for `apply`. */
   readonly needsLook?: true;
   /**
@@ -44,6 +54,8 @@ export interface Row {
    * user ended it.
    */
   readonly isFailure?: true;
+  /** Its command was not found. That belongs in the banner only for an item of a `map`. */
+  readonly isNotFound?: true;
 }
 
 export type Machine = NodeReport & { readonly isOnBattery: boolean };

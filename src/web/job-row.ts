@@ -2,12 +2,13 @@
 import { escapeControls, shortened } from '../util/index.ts';
 import type { JobRecord } from '../client/types.ts';
 import type { Result, Row } from './api-types.ts';
-import { listedCommand, readPartTitle } from '../jobs/rules/part-title.ts';
+import { listedCommand, readPartTitle, WHOLE_RUN } from '../jobs/rules/part-title.ts';
 import { hasChangesToApply, hasSucceeded } from '../jobs/rules/run-object.ts';
 
 const TEXT_CHARS_MAX = 300;
 
-const brief = (text: string): string => escapeControls(shortened(text, TEXT_CHARS_MAX), '\n\t');
+const escaped = (text: string): string => escapeControls(text, '\n\t');
+const brief = (text: string): string => escaped(shortened(text, TEXT_CHARS_MAX));
 
 /** Exit codes after Ctrl-C, and after the reader of the output has gone, as with `| head`. */
 const ENDED_BY_USER: ReadonlySet<number | null> = new Set([130, 141]);
@@ -16,7 +17,7 @@ const ENDED_BY_USER: ReadonlySet<number | null> = new Set([130, 141]);
  * The exit code of a shell for a mistyped command, and of the jobs of `meshwork cp` for a mistyped
  * path.
  */
-const MISTYPED = 127;
+const NOT_FOUND = 127;
 
 const NO_SUCH_NAME: ReadonlySet<string> = new Set([
   'unknown_node',
@@ -25,17 +26,32 @@ const NO_SUCH_NAME: ReadonlySet<string> = new Set([
   'cwd_missing',
 ]);
 
-/**
- * Whether a failure needs no banner: a mistyped name, or a shell, whose last exit code its user has
- * already seen.
- */
-const isHarmless = ({ return_code: code, error, command }: JobRecord): boolean =>
-  error === null ? code === MISTYPED || command === 'shell' : NO_SUCH_NAME.has(error.code);
+function failureOf({
+  return_code: code,
+  error,
+  command,
+}: JobRecord): Pick<Row, 'isFailure' | 'isNotFound'> {
+  if (error !== null) return NO_SUCH_NAME.has(error.code) ? {} : { isFailure: true };
+  // The user of a shell has already seen its last exit code.
+  if (command === 'shell') return {};
+  return code === NOT_FOUND ? { isNotFound: true } : { isFailure: true };
+}
+
+function membershipOf({ job, group, batch, command }: JobRecord): Pick<Row, 'batch' | 'split'> {
+  const isGroupOfItems = group === job;
+  if (batch === undefined || isGroupOfItems) return {};
+
+  const title = readPartTitle(command);
+  if (title === null) return { batch };
+  const isWhole = title.what === WHOLE_RUN;
+  return { split: { run: batch, command: brief(title.command), ...(isWhole && { isWhole }) } };
+}
 
 function resultOf(record: JobRecord): Result {
   if (record.state !== 'finished')
     return record.state === 'running' || record.duration_ms > 0 ? 'running' : 'waiting';
   if (hasSucceeded(record)) return 'ok';
+  if (record.reason === 'unknown') return 'unknown';
 
   const isCancelled =
     record.reason === 'cancelled' ||
@@ -47,7 +63,6 @@ function textOf({ reason, return_code: code, signal, error, detail, state }: Job
   if (reason === 'exited') return error === null ? `exit ${code}` : `exit ${code}, but incomplete`;
   if (reason === 'signaled') return `ended by ${signal ?? 'a signal'}`;
   if (reason === 'timeout') return 'timed out';
-  if (reason === 'unknown') return 'outcome unknown';
   return reason ?? (detail === '' ? state : detail);
 }
 
@@ -56,25 +71,23 @@ function textOf({ reason, return_code: code, signal, error, detail, state }: Job
  * @param nowMs the time on the clock of the node that reported the record
  */
 export function rowOf(record: JobRecord, nowMs: number): Row {
-  const { queue_position: position, locks, batch } = record;
+  const { queue_position: position, locks } = record;
   const result = resultOf(record);
-  const title = readPartTitle(record.command);
-
-  const isPart = title !== null && batch !== undefined;
-  const isFailure = result === 'failed' && !isHarmless(record);
 
   return {
     id: record.job,
-    command: brief(listedCommand(record.command)),
-    ...(isPart && { split: { run: batch, command: brief(title.command) } }),
+    // The items of a `map` may differ anywhere in their commands, so none is cut.
+    command: escaped(listedCommand(record.command)),
+    ...membershipOf(record),
     origin: record.origin_id,
+    originName: brief(record.origin),
     node: record.executed_on_id,
     nodeName: brief(record.executed_on ?? ''),
     project: brief(record.project ?? record.cwd ?? ''),
     result,
     text: brief(textOf(record)),
     ...timesOf(record, result, nowMs),
-    ...(isFailure && { isFailure }),
+    ...(result === 'failed' && failureOf(record)),
     ...(record.slotless === true && { slotless: true }),
     ...(locks !== undefined && { locks }),
     ...(position !== null && { queue: { position, nodes: record.waits_at ?? [] } }),

@@ -1,6 +1,6 @@
 /** The page of `meshwork ui`, in Chromium, while jobs wait, lose their node or get their changes. */
 import { execFileSync } from 'node:child_process';
-import { writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Browser, Locator, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
@@ -16,6 +16,7 @@ import { until } from '../fixtures/until.ts';
 const SERVER_MS_MAX = 3_600_000;
 /** The page asks its server every 400 ms, and each look at it makes the browser work. */
 const LOOK = { interval: 200 };
+const COMMIT = 'git -c user.name=A -c user.email=a@example.com commit -q --allow-empty -m';
 
 describe.skipIf(lacks('chromium'))('the page', () => {
   let mesh: TestMesh;
@@ -31,7 +32,7 @@ describe.skipIf(lacks('chromium'))('the page', () => {
     desk = mesh.node('desk');
     tower = mesh.node('tower');
     cwd = mesh.folder('shop');
-    writeTree(cwd, { 'a.txt': 'first\n' });
+    writeTree(cwd, { 'a.txt': 'first\n', '.gitignore': '*.out\n' });
     execFileSync('git', ['init', '-q'], { cwd });
 
     server = desk.start(['ui', '--print'], { timeoutMs: SERVER_MS_MAX });
@@ -123,12 +124,159 @@ describe.skipIf(lacks('chromium'))('the page', () => {
     await reads(rowOf(job)).not.toContain('changes wait');
   });
 
+  it('the page drops the notice of a conflict once its loser is taken', async () => {
+    await takeLoser(await beginConflict('settled', 'true'));
+    await reads(page.getByRole('dialog')).not.toContain('changed both');
+  });
+
+  it('the page says that the conflict of a job that still runs is settled', async () => {
+    await takeLoser(await beginConflict('running', 'sleep 608', '--live'));
+    await reads(page.getByRole('dialog')).toContain('have been applied since');
+  });
+
   it('the page has no "changes wait" for a job whose loser was taken while it ran', async () => {
     const job = await beginConflict('live', 'sleep 606', '--live');
     await takeLoser(job);
 
     await desk.must(['cancel', job]);
     await reads(rowOf(job)).toContain(' cancelled tower ');
+  });
+
+  const button = (name: string): Locator => page.getByRole('button', { name, exact: true });
+  const offers = (dialog: Locator) => reads(dialog.locator('.buttons .tools'));
+
+  it('the page undoes a job that has only overwritten an ignored file', async () => {
+    writeTree(cwd, { 'result.out': 'old\n' });
+    const dialog = await open(await begin(desk, 'tower', 'echo new > result.out'));
+    await offers(dialog).toContain('Undo');
+
+    await button('Undo').click();
+
+    await offers(dialog).toBe('Run again… Apply');
+    expect(readFileSync(join(cwd, 'result.out'), 'utf8')).toBe('old\n');
+    await reads(dialog).not.toMatch(/puts back|Copied back/);
+  });
+
+  it('the page offers Apply in the place of Undo once a commit is undone', async () => {
+    execFileSync('sh', ['-c', `${COMMIT} first`], { cwd });
+    const dialog = await open(await begin(desk, 'tower', `${COMMIT} second`));
+
+    await button('Undo').click();
+
+    await offers(dialog).toBe('Run again… Apply');
+  });
+
+  it('the page shows an `undo` from a shell in a dialog that is open', async () => {
+    const job = await begin(desk, 'tower', 'echo b > b.txt');
+    const dialog = await open(job);
+    await reads(dialog).toMatch(/succeeded.* Undo/);
+
+    await desk.must(['undo', job], { cwd });
+
+    await reads(dialog).toContain('b.txt taken back');
+  });
+
+  it('the page does not say of a cancelled job that it is being ended', async () => {
+    const dialog = await open(await begin(desk, 'tower', 'sleep 609'));
+    await button('Cancel').click();
+    await reads(dialog).toMatch(/cancelled.* The job was asked to end/);
+  });
+
+  it('the page lists all waiting jobs under their origins', async () => {
+    await begin(desk, 'tower', 'sleep 610');
+    await begin(tower, 'tower', 'sleep 611');
+    for (let count = 0; count < 7; count++) await begin(desk, 'tower', `sleep 62${count}`);
+
+    await reads(region('Queue')).toMatch(/7 jobs from desk .* 1 job from tower … sleep 611/);
+    await button('Show 1 more job').click();
+    await reads(region('Queue')).toContain('sleep 626');
+  });
+
+  describe('with a list of failed jobs that is longer than its box', () => {
+    const list = (): Locator => page.locator('.job-list');
+    const focused = () => expect.poll(() => page.locator(':focus').ariaSnapshot({ timeout: 1000 }));
+
+    beforeAll(async () => {
+      const items = Array.from({ length: 30 }, (_, at) => String(at));
+      await desk.run(['map', '--on', 'desk', '--', 'test {} = no', ':::', ...items], { cwd });
+      await list().getByText('test 29 = no').waitFor();
+    });
+
+    it('the page scrolls to the newest matches of a search', async () => {
+      await list().evaluate((box) => box.scrollTo(0, box.scrollHeight));
+      onTestFinished(() => page.getByRole('searchbox').fill(''));
+
+      await page.getByRole('searchbox').fill('test');
+
+      await expect.poll(() => list().evaluate((box) => box.scrollTop), LOOK).toBe(0);
+    });
+
+    it('the page gives a command half of a window of 820 px', async () => {
+      await page.setViewportSize({ width: 820, height: 720 });
+      onTestFinished(() => page.setViewportSize({ width: 1280, height: 720 }));
+      const box = await list().locator('code').first().boundingBox();
+      expect(box?.width).toBeGreaterThan(410);
+    });
+
+    it('the page keeps the focus on the time line when the chosen bar leaves it', async () => {
+      await page.getByRole('group', { name: /^Time line/ }).press('ArrowDown');
+      onTestFinished(() => button('Back to now').click());
+
+      for (let step = 0; step < 5; step++) await page.keyboard.press('ArrowLeft');
+
+      await focused().toMatch(/^- '?group "Time line/);
+    });
+
+    it('the page keeps the focus in the section of jobs after "Show all"', async () => {
+      await button('List all that failed').press('Enter');
+      await button('Show all').press('Enter');
+      await focused().toMatch(/^- region "Jobs"/);
+    });
+
+    it('the page keeps the focus on its summary after "Dismiss"', async () => {
+      await button('Dismiss').press('Enter');
+      await focused().toContain('2 machines');
+    });
+  });
+
+  async function restartTower(): Promise<void> {
+    await tower.up();
+    await mesh.linked();
+  }
+
+  it('the page shows a job as unknown while its executor is down, and then its result', async () => {
+    const gate = join(mesh.root, 'late');
+    const line = `echo begun; until [ -e '${gate}' ]; do sleep 0.1; done; echo c > c.txt; echo last`;
+    const dialog = await open(await begin(desk, 'tower', line));
+    await reads(dialog.getByLabel('Output')).toContain('begun');
+
+    await tower.crash();
+    try {
+      await reads(dialog).toMatch(/Close unknown.* What it changed That is not known yet/);
+    } finally {
+      writeFileSync(gate, '');
+      await restartTower();
+    }
+
+    await reads(dialog).toMatch(/succeeded.* begun last .* c\.txt copied back/);
+  });
+
+  it('the page names the node that is away if it cannot show a job of its list', async () => {
+    const job = await begin(tower, 'tower', 'true');
+    await reads(rowOf(job)).toContain('exit 0');
+    onTestFinished(restartTower);
+    await tower.down();
+
+    await reads(await open(job)).toMatch(/submitted at tower, which is unreachable.* succeeded/);
+  });
+
+  it('the page names the node whose daemon went down during its own job', async () => {
+    const job = await begin(tower, 'tower', 'sleep 612');
+    await reads(rowOf(job)).toContain('running');
+    await tower.down();
+    await restartTower();
+
+    await reads(await open(job)).toContain('the daemon of tower went down');
   });
 
   it.each([
@@ -140,10 +288,7 @@ describe.skipIf(lacks('chromium'))('the page', () => {
     const dialog = await open(job);
     await reads(dialog.locator('.verdict')).toContain('running');
 
-    onTestFinished(async () => {
-      await tower.up();
-      await mesh.linked();
-    });
+    onTestFinished(restartTower);
     await stop();
     await reads(dialog.locator('.verdict')).not.toContain('running');
 

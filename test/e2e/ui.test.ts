@@ -578,7 +578,7 @@ describe.skipIf(lacks('chromium'))('the page', () => {
 
   it('the page shows what a job changed', async () => {
     const { changes } = await appliedAndUndone();
-    expect(changes).toContain('a.txt came home @@ -1 +1,2 @@ first +second');
+    expect(changes).toContain('a.txt copied back @@ -1 +1,2 @@ first +second');
   });
 
   it('the page says that a job has deleted a file', async () => {
@@ -613,6 +613,7 @@ describe.skipIf(lacks('chromium'))('the page', () => {
     await Promise.all([endOf(desk, first), endOf(desk, second)]);
     await openJob('echo > one');
     onTestFinished(closeJob);
+    await reads(job()).toMatch(/their changes are among these.* Undo/);
 
     await press('Undo');
     await textOnceItHas(job(), second);
@@ -901,7 +902,7 @@ describe.skipIf(lacks('chromium'))('the page', () => {
     await reads(job().getByLabel('Output')).toBe(`${MARKUP}<b>\\u0008`);
     await reads(job().locator('h2')).toContain("\\u001b[31m' # \\u202e");
     await reads(job().locator('details')).toMatch(
-      new RegExp(`^<img src=x .*31m came home .*\\+<img src=x`),
+      new RegExp(`^<img src=x .*31m copied back .*\\+<img src=x`),
     );
     expect(await page.locator('img').count()).toBe(0);
   });
@@ -988,7 +989,9 @@ describe.skipIf(lacks('chromium'))('the page', () => {
     it(
       'the page adds up the work done elsewhere',
       step(async () => {
-        await desk.must(['run', '--on', 'tower', '--', 'node', '-e', '0'], { cwd });
+        // Only heavy commands count, and a build is heavy however short it is.
+        writeTree(cwd, { Makefile: 'all:\n\ttrue\n' });
+        await desk.must(['run', '--on', 'tower', '--', 'make'], { cwd });
         await reads(region('What it brings')).toMatch(
           /heavy commands? in all projects .* Offloaded: [1-9].* tower .* commands?/,
         );

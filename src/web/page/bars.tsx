@@ -1,14 +1,15 @@
 // Draws the bars of the time line.
 import type { JSX } from 'preact';
-import { groupedCountOf } from '../../util/index.ts';
+import { groupedCountOf, shortened } from '../../util/index.ts';
 import type { Row } from '../api-types.ts';
 import { type Bar, beginOf, pxOf, type View } from './lanes.ts';
-import { inPixels, linkTo, SIGNS, tookText } from './elements.tsx';
+import { inPixels, labelOf, linkTo, SIGNS, tookText } from './elements.tsx';
 
 export const TRACK_PX = 24;
 export const LABEL_PX_MIN = 44;
 const SHARED_LABEL_PX = 120;
 const MARK_PX = 14;
+const COMMAND_CHARS_MAX = 300;
 const WAITING_BAR_PX_MIN = 2;
 
 export interface ViewProps {
@@ -25,7 +26,8 @@ interface JobBarProps extends Place {
 
 /** Draws the bar of one job. A failed job's bar is always wide enough for its sign. */
 function JobBar({ row, view, left, top, width }: JobBarProps): JSX.Element {
-  const { result, command, text } = row;
+  const { result, text } = row;
+  const command = shortened(labelOf(row), COMMAND_CHARS_MAX);
   const isMark = result === 'failed' && width < LABEL_PX_MIN;
   const shownWidth = isMark ? Math.max(MARK_PX, width) : width;
   const description = `${command}: ${text}, ${tookText(row, view.nowMs)}`;

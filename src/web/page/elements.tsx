@@ -17,7 +17,7 @@ const COPIED_MS = 1500;
 
 export const inPixels = (sizes: Readonly<Record<string, number>>): Record<string, string> =>
   Object.fromEntries(Object.entries(sizes).map(([name, size]) => [name, `${size}px`]));
-export const nameOfFolder = (path: string): string => path.slice(path.lastIndexOf('/') + 1) || path;
+export const labelOf = ({ label, command }: Row): string => label ?? command;
 export const linkTo = ({ id }: Pick<Row, 'id'>): string => `#job=${id}`;
 /** Formats a time that is still growing. Below a minute it shows whole seconds. */
 const sinceText = (ms: number): string =>
@@ -53,7 +53,7 @@ export const JobLink = ({
 }): JSX.Element => (
   <a class="job-link" href={linkTo(row)}>
     <Sign result={row.result} />
-    <code>{row.command}</code>
+    <code>{labelOf(row)}</code>
     {note !== undefined && <span class="dim">{note}</span>}
   </a>
 );
@@ -66,7 +66,7 @@ interface SectionProps {
 }
 
 export const Section = ({ id, title, tools, children }: SectionProps): JSX.Element => (
-  <section id={id} aria-label={title}>
+  <section id={id} aria-label={title} tabIndex={-1}>
     <div class="heading">
       <h2>{title}</h2>
       {tools}

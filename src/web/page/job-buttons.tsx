@@ -6,7 +6,7 @@ import type { Act, ActResult, JobDetails } from '../api-types.ts';
 import type { JobRecord } from '../../protocol/jobs/job-record.ts';
 import { linkTo, Paragraph } from './elements.tsx';
 import { callApi } from './server.tsx';
-import type { DiffFile, DiffReport } from '../../protocol/control-reports.ts';
+import type { DiffReport } from '../../protocol/control-reports.ts';
 
 /**
  * The most conflicts that get a "Take the version that lost" button. Once one is applied, the next
@@ -63,8 +63,6 @@ interface Offer {
 }
 
 function offersFor(record: JobRecord, diff: DiffReport | null, isOwn: boolean): Offer[] {
-  const hasFiles = (...states: DiffFile['state'][]): boolean =>
-    diff?.files.some(({ state }) => states.includes(state)) === true;
   const isFinished = record.state === 'finished';
 
   const offers: Offer[] = [
@@ -79,13 +77,13 @@ function offersFor(record: JobRecord, diff: DiffReport | null, isOwn: boolean): 
       action: 'apply',
       label: 'Apply',
       help: 'Brings the changes that were held back or taken back.',
-      isOffered: hasFiles('held', 'undone'),
+      isOffered: diff?.can_apply === true,
     },
     {
       action: 'undo',
       label: 'Undo',
       help: 'Takes its changes back. Apply brings them again.',
-      isOffered: hasFiles('applied') || (diff?.git.length ?? 0) > 0,
+      isOffered: diff?.can_undo === true,
     },
   ];
   return offers.filter(({ isOffered }) => isOffered);

@@ -7,7 +7,7 @@ import type { DiffFile, DiffReport } from '../../protocol/control-reports.ts';
 const PATCH_LINES_MAX = 2000;
 const FILES_OPEN_MAX = 5;
 const STATES: Readonly<Record<DiffFile['state'], string>> = {
-  applied: 'came home',
+  applied: 'copied back',
   held: 'held back',
   conflict: 'conflict: this version lost',
   undone: 'taken back',
@@ -57,7 +57,7 @@ export function Changes({
   readonly diff: DiffReport | null;
 }): JSX.Element {
   const withPatch = new Set(diff?.files.map(({ path }) => path));
-  const otherLists = pathsWithoutPatch(record, withPatch);
+  const otherLists = pathsWithoutPatch(record, diff, withPatch);
   const hasNoChanges = otherLists.length + withPatch.size + (diff?.git.length ?? 0) === 0;
 
   return (
@@ -90,12 +90,20 @@ export function Changes({
   );
 }
 
-function pathsWithoutPatch({ changes }: JobRecord, withPatch: ReadonlySet<string>) {
+/** The record lists paths as they were at the job's end, so the labels say what has followed. */
+function pathsWithoutPatch(
+  record: JobRecord,
+  diff: DiffReport | null,
+  withPatch: ReadonlySet<string>,
+) {
+  const { changes } = record;
+  const isUndone = diff?.can_undo === false && diff.can_apply === true;
+  const areApplied = (diff ?? record).all_applied === true;
   const lists = [
-    { what: 'Came home', paths: changes?.returned },
-    { what: 'Deleted', paths: changes?.deleted },
-    { what: 'In conflict', paths: changes?.conflicts },
-    { what: 'Held back', paths: changes?.held_back },
+    { what: isUndone ? 'Taken back' : 'Copied back', paths: changes?.returned },
+    { what: isUndone ? 'Deletion taken back' : 'Deleted', paths: changes?.deleted },
+    { what: areApplied ? 'Applied after a conflict' : 'In conflict', paths: changes?.conflicts },
+    { what: areApplied ? 'Applied later' : 'Held back', paths: changes?.held_back },
     { what: 'Left there', paths: changes?.left_there.map(({ path }) => path) },
   ];
   return lists
@@ -103,7 +111,10 @@ function pathsWithoutPatch({ changes }: JobRecord, withPatch: ReadonlySet<string
     .filter(({ paths }) => paths.length > 0);
 }
 
-function whyNoChanges({ executed_on_id: node, origin_id: origin, state }: JobRecord): string {
+function whyNoChanges(record: JobRecord): string {
+  const { executed_on_id: node, origin_id: origin, state, reason, error } = record;
   if (node === origin) return 'It ran in the project itself, so meshwork has no record of that.';
-  return state === 'finished' ? 'Nothing.' : 'That is known when it has ended.';
+  if (state !== 'finished') return 'That is known when it has ended.';
+  if (reason === 'unknown') return 'That is not known yet.';
+  return error === null ? 'Nothing.' : 'No changes were copied back.';
 }

@@ -3,19 +3,22 @@ import type { JSX } from 'preact';
 import { formatDuration, formatSize, sumOf } from '../../util/index.ts';
 import type { JobPort, JobRecord } from '../../protocol/jobs/job-record.ts';
 import { mapFields, RESULT_FIELDS, type ResultType } from '../../protocol/jobs/result-fields.ts';
+import { readPartTitle } from '../../jobs/rules/part-title.ts';
 import { clockText, Message } from './elements.tsx';
 
 const AGENTS = new Map(
   Object.entries({ claude: 'Claude Code', codex: 'Codex', mcp: 'an MCP client' }),
 );
 
-function submitterOf({ session = '', origin, batch }: JobRecord): string {
+function submitterOf({ session = '', origin, batch, command }: JobRecord): string {
   const [kind = ''] = session.split(':');
   const agent = AGENTS.get(kind);
   if (agent !== undefined) return `an agent (${agent}) at ${origin}`;
   const terminal = session.startsWith('pts/') ? `a terminal (${session})` : 'a terminal or script';
   const who = kind === 'page' ? 'this page' : terminal;
-  return `${batch === undefined ? '' : 'a batch (map) of '}${who} at ${origin}`;
+  if (batch === undefined) return `${who} at ${origin}`;
+  const whole = readPartTitle(command) === null ? 'a batch (map)' : 'a split run';
+  return `${whole} of ${who} at ${origin}`;
 }
 
 /** The steps of the job that took any time. */

@@ -3,12 +3,12 @@ import type { JSX } from 'preact';
 import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { groupedCountOf } from '../../util/index.ts';
 import type { Row } from '../api-types.ts';
-import { type ListedRow, matches, type Mesh, withSplitRuns } from './mesh.ts';
+import { type ListedRow, matches, type Mesh, nameOfFolder, withSplitRuns } from './mesh.ts';
 import {
   clockText,
   inPixels,
+  labelOf,
   linkTo,
-  nameOfFolder,
   Section,
   Sign,
   tookText,
@@ -42,9 +42,9 @@ const KEY_STEPS: Readonly<Record<string, number>> = {
 
 /**
  * Follows which row of the list is the first in sight, and lets keys move the focus to rows that
- * are not drawn yet.
+ * are not drawn yet. With each new filter, the list begins at its top.
  */
-function useScrolling(rows: readonly Row[]) {
+function useScrolling(rows: readonly Row[], filter: Filter) {
   const ref = useRef<HTMLDivElement>(null);
   const [firstInSight, setFirstInSight] = useState(0);
   const [toFocus, setToFocus] = useState<{ readonly link: string } | null>(null);
@@ -52,6 +52,10 @@ function useScrolling(rows: readonly Row[]) {
     () => ref.current?.querySelector<HTMLElement>(`[href="${toFocus?.link}"]`)?.focus(),
     [toFocus],
   );
+  useLayoutEffect(() => {
+    ref.current?.scrollTo(0, 0);
+    setFirstInSight(0);
+  }, [filter]);
 
   const onScroll = (): void => setFirstInSight(Math.floor((ref.current?.scrollTop ?? 0) / ROW_PX));
   const onKeyDown = (event: KeyboardEvent): void => {
@@ -93,7 +97,7 @@ function JobRow({ row, nowMs, onToggle }: JobRowProps): JSX.Element {
       <Sign result={row.result} />
       <code>
         {row.mark}
-        {row.command}
+        {labelOf(row)}
       </code>
       <span class="end">
         {row.endMs === null ? row.result : row.text}
@@ -137,7 +141,7 @@ export function Jobs({ mesh, filter, setFilter }: JobsProps): JSX.Element {
       ),
     );
 
-  const { firstInSight, handlers } = useScrolling(found);
+  const { firstInSight, handlers } = useScrolling(found, filter);
   const firstDrawn = Math.max(
     0,
     Math.min(firstInSight, found.length - VISIBLE_ROWS) - OVERSCAN_ROWS,

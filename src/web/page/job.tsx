@@ -8,36 +8,82 @@ import { Output } from './output.tsx';
 import { Alert, linkTo, Message, Paragraph, Sign, tookText } from './elements.tsx';
 import { callApi, POLL_MS, usePolling } from './server.tsx';
 import type { DiffReport } from '../../protocol/control-reports.ts';
+import type { JobRecord } from '../../protocol/jobs/job-record.ts';
 import { Buttons } from './job-buttons.tsx';
 import { Changes } from './job-changes.tsx';
 import { Facts } from './job-facts.tsx';
 
 /**
- * Polls a job's record until it has finished, and fetches its diff if the job's project is at this
- * node.
+ * The pause between polls for what seldom changes: a diff, and the record of an ended job. A late
+ * result changes them, and so do `undo` and `apply` in a shell.
  */
+const SLOW_POLL_MS = 2000;
+
+/** Polls a job's record, and its diff if the job's project is at this node. */
 function useJob(id: string, self: string) {
   const [info, setInfo] = useState<JobDetails | null>(null);
   const [diff, setDiff] = useState<DiffReport | null>(null);
   const [reloads, setReloads] = useState(0);
-  const keyOfLastDiff = useRef('');
 
-  const fault = usePolling(async () => {
+  const recordFault = usePolling(async () => {
     const answer = await callApi('job', { job: id });
     setInfo(answer);
+    return answer.record.state === 'finished' ? SLOW_POLL_MS : POLL_MS;
+  }, [reloads]);
 
-    const { state, notices, origin_id: origin, executed_on_id: node } = answer.record;
-    // The diff costs too much to fetch at every poll. A new conflict or held change always comes
-    // with a notice.
-    const diffKey = JSON.stringify([reloads, state, notices]);
-    const mayHaveDiff = origin === self && node !== null && node !== self;
-    if (mayHaveDiff && diffKey !== keyOfLastDiff.current) {
-      setDiff(await callApi('diff', { job: id }));
-      keyOfLastDiff.current = diffKey;
-    }
-    return state === 'finished' ? null : POLL_MS;
-  }, [reloads, self]);
-  return { info, diff, fault, reload: (): void => setReloads(reloads + 1) };
+  const { state, reason, notices, origin_id: origin, executed_on_id: node } = info?.record ?? {};
+  const mayHaveDiff = origin === self && node !== null && node !== self;
+  const diffFault = usePolling(async () => {
+    if (!mayHaveDiff) return null;
+    setDiff(await callApi('diff', { job: id }));
+    // While the outcome is unknown, each diff would try to fetch the changes from the executor.
+    return reason === 'unknown' ? null : SLOW_POLL_MS;
+  }, [reloads, mayHaveDiff, state, reason, notices?.join()]);
+
+  return { info, diff, recordFault, diffFault, reload: (): void => setReloads(reloads + 1) };
+}
+
+/** Why a job of the list has no record, if the cause is that its origin is away; else null. */
+function whyAway(row: Row | undefined, { machines }: Mesh): string | null {
+  if (row === undefined || machines.some(({ id, reachable }) => id === row.origin && reachable))
+    return null;
+  return `This job was submitted at ${row.originName}, which is unreachable. Its details are shown when ${row.originName} is back.`;
+}
+
+function noticesOf(record: JobRecord, diff: DiffReport | null): string[] {
+  const { error, notices, notice_facts: facts } = record;
+  const hasChangesThere = error?.kind === 'changes_wait';
+  const isSettled = !hasChangesThere && (diff ?? record).all_applied === true;
+  const outdated = isSettled ? (facts?.remedies ?? []) : [];
+  const all = [
+    [error?.message ?? [], notices].flat().filter((text) => !outdated.includes(text)),
+    // Some outdated notices remain, since the record of a running job marks no remedies.
+    isSettled ? 'All changes that waited have been applied since.' : [],
+    // A diff without a root only says that it is empty.
+    diff?.root === undefined ? [] : diff.notices,
+  ];
+  return [...new Set(all.flat())];
+}
+
+interface NoticesProps {
+  readonly record: JobRecord;
+  readonly diff: DiffReport | null;
+  readonly isOwn: boolean;
+}
+
+/** Notices call the job's origin "here", so the page of another node says where that is. */
+function Notices({ record, diff, isOwn }: NoticesProps): JSX.Element {
+  const notices = noticesOf(record, diff);
+  return (
+    <>
+      {!isOwn && notices.length > 0 && (
+        <p class="dim">Notices for {record.origin}, where the job was submitted:</p>
+      )}
+      {notices.map((text) => (
+        <Paragraph kind="notice" text={text} />
+      ))}
+    </>
+  );
 }
 
 const Verdict = ({ row }: { readonly row: Row }): JSX.Element => (
@@ -63,7 +109,7 @@ interface JobProps {
 export function Job({ id, mesh, pageFault }: JobProps): JSX.Element {
   const { self, rows } = mesh;
   const dialog = useRef<HTMLDialogElement>(null);
-  const { info, diff, fault, reload } = useJob(id, self);
+  const { info, diff, recordFault, diffFault, reload } = useJob(id, self);
   useLayoutEffect(() => {
     const shown = dialog.current;
     shown?.showModal();
@@ -73,8 +119,11 @@ export function Job({ id, mesh, pageFault }: JobProps): JSX.Element {
   }, []);
 
   const record = info?.record;
-  // Nobody gives the record of an unknown job, so the last one that came is out of date.
-  const row = rows.find((one) => one.id === id && one.result === 'unknown') ?? info?.row;
+  const isOwn = record?.origin_id === self;
+  const listed = rows.find((one) => one.id === id);
+  // While no record comes, the last one that came may be older than the row in the list.
+  const row = recordFault === null ? (info?.row ?? listed) : (listed ?? info?.row);
+  const fault = recordFault === null ? diffFault : (whyAway(listed, mesh) ?? recordFault);
   const close = (): void => dialog.current?.close();
   const isOnBackdrop = ({ target }: Event): boolean => target === dialog.current;
   const onClose = (): void => {
@@ -95,19 +144,26 @@ export function Job({ id, mesh, pageFault }: JobProps): JSX.Element {
         <header>
           <h2>
             {row !== undefined && <Sign result={row.result} />}{' '}
-            <code>{record?.command ?? row?.command ?? `Job ${id}`}</code>
+            <code>{row?.command ?? `Job ${id}`}</code>
           </h2>
           <button onClick={close}>Close</button>
         </header>
         <Alert fault={pageFault ?? fault} />
-        {info !== null && record !== undefined && row !== undefined && (
+        {row !== undefined && <Verdict row={row} />}
+        {info !== null && record !== undefined && (
           <>
-            <Verdict row={row} />
-            {[...new Set([record.error?.message ?? [], record.notices].flat())].map((text) => (
-              <Paragraph kind="notice" text={text} />
-            ))}
-            <Buttons info={info} diff={diff} isOwn={record.origin_id === self} onDone={reload} />
-            {record.attempt > 0 && <Output key={record.attempt} job={record.job} />}
+            <Notices record={record} diff={diff} isOwn={isOwn} />
+            {recordFault === null && (
+              <Buttons info={info} diff={diff} isOwn={isOwn} onDone={reload} />
+            )}
+            {record.attempt > 0 && (
+              <Output
+                // More output may follow once an unknown outcome is known.
+                key={`${record.attempt} ${record.reason === 'unknown'}`}
+                job={record.job}
+                isFaultShown={recordFault !== null}
+              />
+            )}
             <Changes record={record} diff={diff} />
             <Facts record={record} />
           </>

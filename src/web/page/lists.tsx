@@ -1,7 +1,7 @@
 // The sections of the page that are short lists: the queue and health.
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { groupedCountOf } from '../../util/index.ts';
+import { append, groupedCountOf } from '../../util/index.ts';
 import type { Row } from '../api-types.ts';
 import { blockersOf } from '../../jobs/rules/blockers.ts';
 import type { Mesh } from './mesh.ts';
@@ -9,36 +9,66 @@ import { Copyable, JobLink, Message, Section, Sign, tookText, Paragraph } from '
 import { callApi, usePolling } from './server.tsx';
 import type { Check } from '../../protocol/doctor.ts';
 
-const WAITING_SHOWN_MAX = 6;
+/** A queue first shows this many jobs. Each click on its button adds up to WAITING_ADDED_MAX. */
+const WAITING_SHOWN_FIRST = 6;
+const WAITING_ADDED_MAX = 50;
 const BLOCKERS_SHOWN_MAX = 3;
 
-export function Queue({
-  mesh,
-  unfinished,
-}: {
+interface QueueProps {
   readonly mesh: Mesh;
   readonly unfinished: readonly Row[];
-}): JSX.Element {
-  const waiting = unfinished
-    .filter(({ result }) => result === 'waiting')
-    .sort((a, b) => (a.queue?.position ?? 0) - (b.queue?.position ?? 0));
+}
+
+/** Each origin has a queue of its own, and counts the places in it by itself. */
+export function Queue({ mesh, unfinished }: QueueProps): JSX.Element {
+  const byOrigin = new Map<string, Row[]>();
+  for (const row of unfinished) if (row.result === 'waiting') append(byOrigin, row.originName, row);
+
   return (
     <Section id="queue" title="Queue">
-      <div class="box">
-        {waiting.length === 0 && <p class="dim">Nothing waits.</p>}
-        {waiting.slice(0, WAITING_SHOWN_MAX).map((row) => (
-          <WaitingJob
-            key={row.id}
-            row={row}
-            blockers={blockersOf(row, unfinished)}
-            nowMs={mesh.nowMs}
-          />
-        ))}
-        {waiting.length > WAITING_SHOWN_MAX && (
-          <p class="dim">and {groupedCountOf(waiting.length - WAITING_SHOWN_MAX, 'more job')}</p>
-        )}
-      </div>
+      {byOrigin.size === 0 && <p class="box dim">Nothing waits.</p>}
+      {[...byOrigin.keys()].sort().map((origin) => (
+        <QueueOfOrigin
+          key={origin}
+          origin={origin}
+          waiting={byOrigin.get(origin) ?? []}
+          mesh={mesh}
+          unfinished={unfinished}
+        />
+      ))}
     </Section>
+  );
+}
+
+interface QueueOfOriginProps extends QueueProps {
+  readonly origin: string;
+  readonly waiting: readonly Row[];
+}
+
+function QueueOfOrigin({ origin, waiting, mesh, unfinished }: QueueOfOriginProps): JSX.Element {
+  const [shownMax, setShownMax] = useState(WAITING_SHOWN_FIRST);
+  const inOrder = waiting.toSorted((a, b) => (a.queue?.position ?? 0) - (b.queue?.position ?? 0));
+  const more = Math.min(WAITING_ADDED_MAX, waiting.length - shownMax);
+
+  return (
+    <div class="box queue" tabIndex={-1}>
+      <h3>
+        {groupedCountOf(waiting.length, 'job')} from {origin}
+      </h3>
+      {inOrder.slice(0, shownMax).map((row) => (
+        <WaitingJob
+          key={row.id}
+          row={row}
+          blockers={blockersOf(row, unfinished)}
+          nowMs={mesh.nowMs}
+        />
+      ))}
+      {more > 0 && (
+        <button onClick={() => setShownMax(shownMax + WAITING_ADDED_MAX)}>
+          Show {groupedCountOf(more, 'more job')}
+        </button>
+      )}
+    </div>
   );
 }
 

@@ -11,6 +11,7 @@ import { Alert, Paragraph } from './elements.tsx';
 import { callApi, POLL_MS, usePolling } from './server.tsx';
 import { TimeLine } from './time-line.tsx';
 import { type Filter, Jobs } from './job-list.tsx';
+import { keepFocusInUse } from './focus.ts';
 import { Summary } from './summary.tsx';
 // oxlint-disable-next-line import/no-unassigned-import -- The build makes page.css of it.
 import './page.css';
@@ -70,6 +71,7 @@ function Page(): JSX.Element {
   const listOnly = (only: (row: Row) => boolean): void => {
     setFilter({ text: '', only });
     document.querySelector('#jobs')?.scrollIntoView();
+    document.querySelector<HTMLElement>('.job-list')?.focus({ preventScroll: true });
   };
   const listFailed = (): void => listOnly(({ result }) => result === 'failed');
   const showAsList = (rows: readonly Row[]): void => {
@@ -103,4 +105,5 @@ function Page(): JSX.Element {
   );
 }
 
+keepFocusInUse();
 render(<Page />, document.body);

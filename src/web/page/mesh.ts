@@ -2,6 +2,7 @@
 // lists show.
 import type { MeshUpdate, Result, Row } from '../api-types.ts';
 import { append } from '../../util/index.ts';
+import { batchesOf, withItemLabels } from './batches.ts';
 
 /** The most jobs that the page keeps. The server has the same limit (`feed.ts`). */
 const ROWS_MAX = 20_000;
@@ -52,13 +53,28 @@ function withChangedRows(
   if (replaced.size === 0) return rows;
 
   const unchanged = rows.filter(({ id }) => !replaced.has(id));
-  return [...changed, ...unchanged].sort(inListOrder).slice(0, ROWS_MAX);
+  return withItemLabels([...changed, ...unchanged].sort(inListOrder).slice(0, ROWS_MAX));
 }
 
+export const nameOfFolder = (path: string): string => path.slice(path.lastIndexOf('/') + 1) || path;
+
+/** A shorter word would be the beginning of nearly all ids, since these begin with the time. */
+const ID_CHARS_MIN = 6;
+
+/**
+ * Whether a job fits all words of a search, which are in lower case. The list shows neither its id
+ * nor its project's path, so only words that look like these are compared with them.
+ */
 export function matches(row: Row, words: readonly string[]): boolean {
-  const text =
-    `${row.command} ${row.project} ${row.nodeName} ${row.id} ${row.result} ${row.text}`.toLowerCase();
-  return words.every((word) => text.includes(word));
+  const { id, command, project, nodeName, result, endMs, text } = row;
+  const end = endMs === null ? '' : text;
+  const shown = `${command} ${nameOfFolder(project)} ${nodeName} ${result} ${end}`.toLowerCase();
+  return words.every(
+    (word) =>
+      shown.includes(word) ||
+      (word.length >= ID_CHARS_MIN && id.toLowerCase().startsWith(word)) ||
+      (word.includes('/') && project.toLowerCase().includes(word)),
+  );
 }
 
 /**
@@ -71,20 +87,38 @@ export const isWork = ({ command }: Row): boolean => command !== 'shell';
  * comes first.
  */
 export function failuresOf(rows: readonly Row[], sinceMs: number): Row[] {
-  // A job that failed by a mistyped name, and a shell, have no `isFailure`.
-  const ended = rows
-    .filter(
-      ({ result, isFailure, endMs }) =>
-        (isFailure === true || result === 'ok') && (endMs ?? 0) > sinceMs,
-    )
+  const batches = batchesOf(rows);
+  // A single command that is not found was most likely mistyped. In a `map`, that may be one item.
+  const hasFailed = ({ isFailure, isNotFound, batch = '' }: Row): boolean =>
+    isFailure === true || (isNotFound === true && (batches.get(batch)?.length ?? 0) > 1);
+
+  const ended = withOneJobPerSplitRun(rows)
+    .filter((row) => (hasFailed(row) || row.result === 'ok') && (row.endMs ?? 0) > sinceMs)
     .sort((a, b) => (a.endMs ?? 0) - (b.endMs ?? 0));
 
-  const lastByCommand = new Map(
-    ended.map((row) => [JSON.stringify([row.origin, row.project, row.command]), row]),
-  );
+  const keyOf = ({ origin, project, split, command }: Row): string =>
+    JSON.stringify([origin, project, split?.command ?? command]);
+  const lastByCommand = new Map(ended.map((row) => [keyOf(row), row]));
   return [...lastByCommand.values()]
     .filter((row) => row.result !== 'ok')
     .sort((a, b) => (b.endMs ?? 0) - (a.endMs ?? 0));
+}
+
+function splitRunsOf(rows: readonly Row[]): Map<string, Row[]> {
+  const runs = new Map<string, Row[]>();
+  for (const row of rows) if (row.split !== undefined) append(runs, row.split.run, row);
+  return runs;
+}
+
+/** Keeps of each split test suite only the job that has its result. */
+function withOneJobPerSplitRun(rows: readonly Row[]): Row[] {
+  const deciding = [...splitRunsOf(rows).values()].flatMap(
+    (jobs) =>
+      jobs.find(({ split }) => split?.isWhole === true) ??
+      jobs.find(({ result }) => result !== 'ok') ??
+      jobs.slice(0, 1),
+  );
+  return [...rows.filter(({ split }) => split === undefined), ...deciding];
 }
 
 /**
@@ -104,9 +138,7 @@ export interface ListedRow extends Row {
  * that row.
  */
 export function withSplitRuns(rows: readonly Row[], open: ReadonlySet<string>): ListedRow[] {
-  const runs = new Map<string, Row[]>();
-  for (const row of rows) if (row.split !== undefined) append(runs, row.split.run, row);
-
+  const runs = splitRunsOf(rows);
   return rows.flatMap((row): ListedRow[] => {
     if (row.split === undefined) return [row];
     const { run, command } = row.split;

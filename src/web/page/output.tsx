@@ -41,7 +41,13 @@ function useOutput(job: string) {
   return { text, isCut, hasEnded, fault };
 }
 
-export function Output({ job }: { readonly job: string }): JSX.Element {
+interface OutputProps {
+  readonly job: string;
+  /** The dialog already says why nothing of the job can be read. */
+  readonly isFaultShown: boolean;
+}
+
+export function Output({ job, isFaultShown }: OutputProps): JSX.Element {
   const { text, isCut, hasEnded, fault } = useOutput(job);
   const pieces = useMemo(
     () => piecesOf(text).map((piece) => <span style={piece.style}>{piece.text}</span>),
@@ -66,7 +72,7 @@ export function Output({ job }: { readonly job: string }): JSX.Element {
       <pre class="output" ref={box} tabIndex={0} aria-label="Output" onScroll={onScroll}>
         {text === '' ? <i>{hasEnded ? 'It has printed nothing.' : 'Nothing so far.'}</i> : pieces}
       </pre>
-      {fault !== null && <Paragraph kind="fault" text={fault} />}
+      {fault !== null && !isFaultShown && <Paragraph kind="fault" text={fault} />}
     </>
   );
 }

@@ -76,7 +76,7 @@ export function Summary({ mesh, unfinished, listFailed }: SummaryProps): JSX.Ele
   ).length;
 
   return (
-    <>
+    <div tabIndex={-1}>
       <p class="summary">
         {groupedCountOf(machines.length, 'machine')}
         {away > 0 && ` (${away} unreachable)`} · {running} running · {work.length - running} waiting
@@ -84,6 +84,6 @@ export function Summary({ mesh, unfinished, listFailed }: SummaryProps): JSX.Ele
         {busy.length > 0 && ` · busy: ${namesOf(busy, busy.length, BUSY_SHOWN_MAX)}`}
       </p>
       <Failures mesh={mesh} listFailed={listFailed} />
-    </>
+    </div>
   );
 }

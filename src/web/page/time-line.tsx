@@ -156,8 +156,6 @@ export function TimeLine({ mesh, showAsList }: TimeLineProps): JSX.Element {
     // If zooming in would hardly separate the jobs, they are shown as a list.
     if (span.ms >= spanMs * 0.7) return showAsList(barRows);
     setSpan(span);
-    // The focused bar is about to be removed, so the time line itself takes the focus.
-    axis.current?.closest<HTMLElement>('.time-line')?.focus({ preventScroll: true });
   };
 
   const tools = (

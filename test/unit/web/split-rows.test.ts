@@ -6,6 +6,7 @@ const PLAIN: Row = {
   id: 'make',
   command: 'make',
   origin: 'o',
+  originName: 'desk',
   node: null,
   nodeName: 'desk',
   project: '/p',
