@@ -12,8 +12,8 @@ const REASONS = Object.keys(KINDS_OF_REASONS).map((kind) => ({ kind, text: '' })
 
 function rowOf(reason: ReasonToStay) {
   const { code, bindsNamed, warning } = effectsOf(reason);
-  const ifRun = warning === undefined ? 'runs it' : 'runs it, with a warning';
-  return { kind: reason.kind, code: `\`${code}\``, onNamedNode: bindsNamed ? 'is refused' : ifRun };
+  const ifRun = warning === undefined ? 'offloaded' : 'offloaded, with a warning';
+  return { kind: reason.kind, code: `\`${code}\``, onNamedNode: bindsNamed ? 'refused' : ifRun };
 }
 
 test('the reference has the reasons to stay in their order, each with its code and its effect on a named node', () => {
