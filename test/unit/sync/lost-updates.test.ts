@@ -73,6 +73,10 @@ it.each([
     options: { ...ITEM, ...BUILD },
   },
   { what: 'a cache', line: insertInto('.cache/index.db') },
+  {
+    what: 'a cache that git does not ignore',
+    line: String.raw`mkdir -p __pycache__; printf '\0NODE' > __pycache__/a.pyc`,
+  },
   { what: 'equal data', line: 'echo same > out/data.csv' },
 ])('a batch loses no update by $what that each item writes anew', async ({ line, options }) => {
   const results = await onTwoNodes(line, options);

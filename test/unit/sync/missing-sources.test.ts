@@ -1,7 +1,9 @@
 /** Unless a command is a check, its exit code of 0 says that its changes to sources are here. */
-import { expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
+import { lacks } from '../../fixtures/needs.ts';
 import { BUILD, type JobOptions, LIVE } from '../../fixtures/played-project.ts';
 import { RoundsInProcess } from '../../fixtures/rounds-mesh.ts';
+import { Sqlite } from '../../fixtures/small-projects.ts';
 
 const nodes = new RoundsInProcess();
 
@@ -67,6 +69,44 @@ it('a script whose version of a database loses fails, and is told how to apply i
   await job.only('echo there >> dev.db');
   await p.here.only('echo here >> dev.db');
   expect((await job.end()).error?.message).toContain(`apply ${job.id} dev.db`);
+});
+
+describe.skipIf(lacks('sqlite3'))('a database in WAL mode that a server here keeps open', () => {
+  const IGNORES_DATABASE = { '.gitignore': 'dev.db*\n' };
+  const READS = `sqlite3 dev.db 'select count(*) from t'`;
+  const SCRIPTS = [
+    { does: 'reads it', line: READS, success: true },
+    { does: 'opens it read-only', line: `${READS} -readonly`, success: true },
+    { does: 'adds a row', line: `sqlite3 dev.db 'insert into t values (1)'`, success: false },
+    { does: 'changes rows in place', line: `sqlite3 dev.db 'update t set x = 1'`, success: false },
+    {
+      does: 'leaves its row in the log',
+      line: `sqlite3 dev.db '.dbconfig no_ckpt_on_close on' 'insert into t values (1)'`,
+      success: false,
+    },
+  ];
+
+  it.each(SCRIPTS)('a script that $does succeeds: $success', async ({ line, success }) => {
+    const p = await nodes.project(IGNORES_DATABASE);
+    const server = await (await Sqlite.open(p.here)).add(5);
+    const ran = await p.play('n1', line);
+    await server.close();
+    expect(ran).toMatchObject({ return_code: 0, success });
+  });
+
+  it.each(SCRIPTS)(
+    'while the server adds rows, a script that $does succeeds: $success',
+    async ({ line, success }) => {
+      const p = await nodes.project(IGNORES_DATABASE);
+      const server = await (await Sqlite.open(p.here)).add(5);
+      const job = await p.start('n1');
+      await job.only(line);
+      await server.add(2);
+      const ran = await job.end();
+      await server.close();
+      expect(ran).toMatchObject({ return_code: 0, success });
+    },
+  );
 });
 
 it.each([

@@ -19,6 +19,7 @@ import type { Round } from '../running-round.ts';
 import type { Situation } from '../situation.ts';
 import type { ProjectStore } from '../state/project-store.ts';
 import type { Decided } from '../steps/decide.ts';
+import { mayHaveNewRows } from './database-rows.ts';
 import { namesOfPaths } from './report.ts';
 
 const DATABASE_NAME = /\.(?:db|duckdb|sqlite3?)$/;
@@ -39,7 +40,7 @@ const isOfTool = ({ states }: Situation, path: string): boolean =>
   isToolCache(path) ||
   hasDependencyName(states.ignoredRootOf(path) ?? '');
 
-/** Whether a file is a database whose rows a job may have been run for. */
+/** Whether the node's version of a file has rows of a database that a job may have been run for. */
 export function isUsersDatabase(
   { project }: ProjectStore,
   situation: Situation,
@@ -47,8 +48,9 @@ export function isUsersDatabase(
   path: string,
 ): boolean {
   if (!mayBeRunFor(situation, units, path) || isOfTool(situation, path)) return false;
-  if (units.get(path)?.kind === 'database' || DATABASE_NAME.test(path)) return true;
-  return readHead(`${bytesOfText(project.root)}/${path}`).startsWith(SQLITE_HEAD);
+  const root = bytesOfText(project.root);
+  if (units.get(path)?.kind === 'database') return mayHaveNewRows(root, situation.states, path);
+  return DATABASE_NAME.test(path) || readHead(`${root}/${path}`).startsWith(SQLITE_HEAD);
 }
 
 /** Notes the files of which the plan keeps the work of only one side, if a batch ran in the tree. */
@@ -76,6 +78,8 @@ export function noteLostUpdates(round: Round, situation: Situation, decided: Dec
       return !isAlike || timeOf(here) !== timeOf(there);
 
     if (isAlike || writing === 'overwritten' || !mayBeRunFor(situation, units, path)) return false;
+    // A folder of scripts often has no ignore file that names `__pycache__`.
+    if (isToolCache(path)) return false;
     if (isSource(states, path) || isUsersDatabase(store, situation, units, path)) return true;
     const isAppended = states.agreed.has(path)
       ? states.grewThere.has(path)
