@@ -89,7 +89,21 @@ describe('an ignored link that leads out of the project', () => {
     });
   });
 
+  it('a script fails for its result below an ignored link, although it also fills a cache there', async () => {
+    const p = await projectWithLink('data');
+    const line = ['data/.cache', 'data/out', 'data/z/.cache'].map(writeBelow).join('; ');
+    expect(await p.play('n1', line)).toMatchObject({ return_code: 0, success: false });
+  });
+
+  it('a script that fills a cache below an ignored link does not fail for an earlier result there', async () => {
+    const p = await projectWithLink('data');
+    await p.play('n1', writeBelow('data'));
+    await p.nextStep();
+    expect(await p.play('n1', writeBelow('data/.cache'))).toMatchObject({ success: true });
+  });
+
   it.each([
+    { does: 'fills only a cache below a link', link: 'data', line: writeBelow('data/.cache') },
     { does: 'writes below a link for logs', link: 'logs', line: writeBelow('logs') },
     { does: 'makes a link of its own, as Bazel does', link: 'bin', line: 'ln -s ../cache bin' },
     {

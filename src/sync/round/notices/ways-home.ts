@@ -68,7 +68,8 @@ function kindOfDoubt(
   // Tools such as Bazel make links of their own. No scan lists what `.meshworkignore` names.
   const isResult = (files: LeftFiles): boolean => {
     const kind = there.entries.get(files.path)?.kind ?? 'link';
-    return kind !== 'link' && pinsProject({ ...files, files: kind === 'folder' ? 2 : 1 });
+    if (kind === 'link' || files.areCaches === true) return false;
+    return pinsProject({ ...files, files: kind === 'folder' ? 2 : 1 });
   };
   return why === 'outward' && left.some(isResult) ? 'written outside' : 'only informs';
 }

@@ -10,7 +10,7 @@ import {
 } from '../../../protocol/sync/file-entry.ts';
 import { isWithin } from '../../../protocol/sync/tree-path.ts';
 import { PNPM_STATE } from '../sent-dependencies.ts';
-import { recordOf } from '../tool-caches.ts';
+import { isToolCache, recordOf } from '../tool-caches.ts';
 import type { RoundScope } from './carried-products.ts';
 import {
   filesOf,
@@ -46,6 +46,8 @@ export interface LeftFiles {
   readonly why: WhyLeft;
   readonly files: number;
   readonly bytes: number;
+  /** True if all of these files are known to lie in caches. */
+  readonly areCaches?: boolean;
 }
 
 interface RulesHere {
@@ -95,7 +97,8 @@ export function writtenAndPassedOver(
     if (!overBudget.has(path) && !isWritten(path, entry, start)) return [];
     if (looksAlike(entry, here.get(path)) || isDealtWith(path)) return [];
     const reason = reasonAt(path, entry);
-    return reason === null ? [] : [{ ...reason, files: 1, bytes: sizeOf(entry) }];
+    if (reason === null) return [];
+    return [{ ...reason, files: 1, bytes: sizeOf(entry), areCaches: isToolCache(path) }];
   });
 }
 
@@ -145,17 +148,21 @@ export const isWritten = (path: string, entry: Entry, { sinceUs, entries }: Jobs
   (entry.kind === 'file' && entry.timeUs >= sinceUs) || !looksAlike(entry, entries.get(path));
 
 /** Joins what has the same path, under its first reason. The largest comes first. */
-export function summedUp<Left extends LeftThere>(all: readonly Left[]): Left[] {
+export function summedUp<Left extends Omit<LeftFiles, 'why'>>(all: readonly Left[]): Left[] {
   const sums = new Map<string, Left>();
   for (const left of all) {
     const sum = sums.get(left.path);
-    sums.set(
-      left.path,
-      sum ? { ...sum, files: sum.files + left.files, bytes: sum.bytes + left.bytes } : left,
-    );
+    sums.set(left.path, sum ? sumOfTwo(sum, left) : left);
   }
   return [...sums.values()].toSorted((one, other) => other.bytes - one.bytes);
 }
+
+const sumOfTwo = <Left extends Omit<LeftFiles, 'why'>>(first: Left, second: Left): Left => ({
+  ...first,
+  files: first.files + second.files,
+  bytes: first.bytes + second.bytes,
+  ...(first.areCaches === true && { areCaches: second.areCaches === true }),
+});
 
 /**
  * Counts the files there that exceed the budget, by ignored root.
