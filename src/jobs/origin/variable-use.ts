@@ -32,8 +32,11 @@ export interface VariableUse {
 /** Gives null if the project can't be searched. */
 type Search = (names: readonly string[]) => Promise<readonly Mention[] | null>;
 
-/** A rule of a makefile whose target is one word, with its recipe. */
-const MAKE_TASK = /^([\w-]+):(?!=).*\n(?:\t.*\n?)+/gm;
+/**
+ * A rule of a makefile whose target is one word, with its recipe. One that needs a file is no task,
+ * but builds a program, which a computed name such as `$(basename …)` may stand for.
+ */
+const MAKE_TASK = /^([\w-]+):(?!=|[^#\n]*\w\.\w).*\n(?:\t.*\n?)+/gm;
 
 /** All from a makefile's first condition to the end of its last one. */
 const CONDITIONAL_PART = /^ *ifn?(?:eq|def)\b.*^ *endif\b/ms;

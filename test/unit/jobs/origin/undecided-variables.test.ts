@@ -340,6 +340,10 @@ describe('the file that names a secret', () => {
       what: 'has it in a prerequisite',
       files: { Makefile: 'app: keys\nkeys:\n\techo $(MAPS_KEY) > k\n' },
     },
+    {
+      what: 'has it behind a computed name',
+      files: { Makefile: 'all: $(basename $(wildcard *.c))\napp: app.c\n\tcc $(MAPS_KEY) $<\n' },
+    },
   ])('keeps a command here if it $what', async (setting) => {
     expect(await projectWith(setting).whyStay()).toContain(SEND_KEY);
   });
