@@ -232,25 +232,33 @@ describe('a job that has to leave', () => {
     const files = {
       'report.sh': 'echo "${DATABASE_URL:-default}"\n',
       'report.js': 'console.log(process.env.DATABASE_URL ?? "default");\n',
+      'own.sh': 'export DATABASE_URL=sqlite:test.db\necho "$DATABASE_URL"\n',
+      'unset.sh': 'unset DATABASE_URL\necho "${DATABASE_URL:-default}"\n',
+      'fallback.sh': 'DATABASE_URL=${DATABASE_URL:-default}\necho "$DATABASE_URL"\n',
     };
     const project = shop({ DATABASE_URL }, files);
     chmodSync(join(project.cwd, 'report.sh'), 0o755);
     return (words: string) => project.meshwork(`run --on tower --exclude .env ${words}`);
   }
 
-  it.each(['-- ./report.sh', '-- sh report.sh', '-- node report.js', '-- printenv DATABASE_URL'])(
-    '`%s` is refused, since it names an undecided URL with a password',
-    async (words) => {
-      expect(await withDatabase()(words)).toMatchObject({
-        code: 125,
-        said: expect.stringContaining('secrets send DATABASE_URL'),
-      });
-    },
-  );
+  it.each([
+    '-- ./report.sh',
+    '-- sh report.sh',
+    '-- node report.js',
+    '-- sh fallback.sh',
+    '-- printenv DATABASE_URL',
+  ])('`%s` is refused, since it names an undecided URL with a password', async (words) => {
+    expect(await withDatabase()(words)).toMatchObject({
+      code: 125,
+      said: expect.stringContaining('secrets send DATABASE_URL'),
+    });
+  });
 
   it.each([
     { words: '--env DATABASE_URL -- ./report.sh', out: 'db.invalid' },
     { words: '-- env DATABASE_URL=other ./report.sh', out: 'other' },
+    { words: '-- sh own.sh', out: 'sqlite:test.db' },
+    { words: '-- sh unset.sh', out: 'default' },
     { words: '-- make build', out: 'built' },
   ])('`$words` does not miss that URL, and runs', async ({ words, out }) => {
     expect(await withDatabase()(words)).toMatchObject({

@@ -20,8 +20,15 @@ export async function urlsNamedBy(command: ExaminedCommand): Promise<string[]> {
   return urls.filter((name) => {
     const isSetByLine = new RegExp(`\\b${name}=`).test(line);
     const read = new RegExp(`\\b${name}\\b(?!=)`);
-    return read.test(line) || (!isSetByLine && scripts.some((text) => read.test(text)));
+    const isReadBy = (script: string): boolean => read.test(partThatInherits(script, name));
+    return read.test(line) || (!isSetByLine && scripts.some(isReadBy));
   });
+}
+
+/** A script that sets or unsets a variable, as for a test database, no longer sees the shell's value. */
+function partThatInherits(script: string, name: string): string {
+  const replaces = new RegExp(`^(?:unset ${name}|(?:export )?${name}=(?!.*${name})\\S*)$`, 'm');
+  return script.split(replaces, 1).join('');
 }
 
 async function textsOfScripts({ caller }: ExaminedCommand): Promise<string[]> {
