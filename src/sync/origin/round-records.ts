@@ -145,14 +145,17 @@ export class RoundRecords {
     // What an earlier job has left pending may be held or lose only now.
     const earlier = jobs.inTree(terms).filter(({ stage }) => stage === 'partly returned');
     const writers = [...round.jobs, ...earlier];
+    const isOwn = ({ kind }: Doubt, job: TreeJob): boolean => {
+      if (writers.length === 1) return true;
+      if (kind === 'conflict') return isLoser(job, writers, outcome);
+      return kind === 'waiting change' && round.jobs.length === 1 && earlier.every(hasLeftNoWork);
+    };
     for (const job of round.jobs) {
       const mayHaveMadeProducts =
         job.purpose === 'build' || job.losesPrograms === 'outdated' || round.jobs.length === 1;
       const own = ofRound.doubts.filter(({ kind }) => kind !== 'redone here' || job.wasGivenUp);
       const doubts = own.flatMap((doubt) =>
-        writers.length === 1 || (doubt.kind === 'conflict' && isLoser(job, writers, outcome))
-          ? doubt
-          : amongOtherJobs([doubt], mayHaveMadeProducts),
+        isOwn(doubt, job) ? doubt : amongOtherJobs([doubt], mayHaveMadeProducts),
       );
       const news = { ...ofRound, doubts };
       // What was written here in the gap is settled, so a job that runs on merges again.
@@ -212,6 +215,10 @@ export class RoundRecords {
 const isLoser = (job: TreeJob, writers: readonly TreeJob[], { changes }: RoundOutcome): boolean =>
   changes.conflicts.some((path) => job.mentioned?.includes(path)) ||
   writers.every((other) => other.job === job.job || other.purpose === 'check' || other.isLive);
+
+/** A script whose rows or sources wait has a doubt. One that has only read a database has none. */
+const hasLeftNoWork = ({ purpose, doubts = [] }: TreeJob): boolean =>
+  purpose === undefined && doubts.length === 0;
 
 const ranDuring = ({ job, stage }: TreeJob, outcome: RoundOutcome): boolean =>
   stage === 'running' || outcome.running.includes(job);

@@ -74,10 +74,11 @@ it('a script whose version of a database loses fails, and is told how to apply i
 describe.skipIf(lacks('sqlite3'))('a database in WAL mode that a server here keeps open', () => {
   const IGNORES_DATABASE = { '.gitignore': 'dev.db*\n' };
   const READS = `sqlite3 dev.db 'select count(*) from t'`;
+  const ADDS = `sqlite3 dev.db 'insert into t values (1)'`;
   const SCRIPTS = [
     { does: 'reads it', line: READS, success: true },
     { does: 'opens it read-only', line: `${READS} -readonly`, success: true },
-    { does: 'adds a row', line: `sqlite3 dev.db 'insert into t values (1)'`, success: false },
+    { does: 'adds a row', line: ADDS, success: false },
     { does: 'changes rows in place', line: `sqlite3 dev.db 'update t set x = 1'`, success: false },
     {
       does: 'leaves its row in the log',
@@ -92,6 +93,18 @@ describe.skipIf(lacks('sqlite3'))('a database in WAL mode that a server here kee
     const ran = await p.play('n1', line);
     await server.close();
     expect(ran).toMatchObject({ return_code: 0, success });
+  });
+
+  it.each([
+    { does: 'adds a row after a read', lines: [READS, ADDS], success: false },
+    { does: 'reads after a read', lines: [READS, READS], success: true },
+    { does: "follows another's row", lines: [ADDS, 'true'], success: true },
+  ])('a second script that $does succeeds: $success', async ({ lines, success }) => {
+    const p = await nodes.project(IGNORES_DATABASE);
+    const server = await (await Sqlite.open(p.here)).add(5);
+    for (const line of lines) await p.play('n1', line);
+    await server.close();
+    expect(p.results.at(-1)).toMatchObject({ return_code: 0, success });
   });
 
   it.each(SCRIPTS)(
