@@ -304,8 +304,8 @@ export class EnvironmentFilter {
       const isUrl = hasUrlWithPassword(submitter.variables[name] ?? '');
       if (isUrl && (await isReadByTool(name, roots[0] ?? spec.cwd, use))) return true;
 
-      // Without a path, a program may take a default, and its tests may pass on other data.
-      const areSkipsCounted = use.areSkipsCounted && kind === 'secret';
+      // Without a path or a URL, a program may take a default, and its tests may pass on other data.
+      const areSkipsCounted = use.areSkipsCounted && kind === 'secret' && !isUrl;
       const own = foundByName.get(name) ?? [];
       return isReadBy({ ...use, areSkipsCounted }, own, (names) => this.#namesIn(roots, names));
     };
