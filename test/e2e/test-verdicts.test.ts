@@ -342,3 +342,21 @@ it('a failure that prints a withheld secret runs again here, although its node h
   prints(`printf 'KeyError: MAPS_%s\\n' KEY; ${RED}`, GREEN);
   expect(await run()).toMatchObject({ ...TWICE, return_code: 0 });
 });
+
+it('a count of skips from before a token was exported does not hide the test that needs it', async () => {
+  const cwd = mesh.folder('projects/live');
+  writeTree(cwd, {
+    'settings.mjs': 'export const key = process.env.MAPS_KEY;',
+    'live.test.mjs': `import test from 'node:test';
+      import { key } from './settings.mjs';
+      test('live', { skip: !key }, () => { throw new Error('red'); });`,
+  });
+  execFileSync('git', ['init', '-q'], { cwd });
+  const run = async (env: Record<string, string>): Promise<unknown> => {
+    const { stdout } = await desk.run(['run', '--json', '--', 'node --test'], { cwd, env });
+    return JSON.parse(stdout.toString());
+  };
+
+  expect(await run({})).toMatchObject({ ...TWICE, return_code: 0 });
+  expect(await run({ MAPS_KEY: 'hush' })).toMatchObject({ ...ONLY_HERE, return_code: 1 });
+});

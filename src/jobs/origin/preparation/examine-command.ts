@@ -73,6 +73,7 @@ export interface PreparationContext
   readonly track: Pick<
     TrackStore,
     | 'whyHere'
+    | 'skipsHere'
     | 'statesElsewhere'
     | 'leftOutNodes'
     | 'nodesUnfitForFirstTry'

@@ -10,6 +10,7 @@ import { sharePlatform } from '../../../protocol/mesh/facts.ts';
 import { HIDES_SKIPS, QUIET_PYTEST } from '../../../toolchains/tables/variable-readers.ts';
 import { textOf } from '../../rules/history/command-key.ts';
 import { relaxesPlatformRule } from '../../rules/scheduling/requirements.ts';
+import { trackedSpecOf } from '../../rules/tries/first-try.ts';
 import type { VariableNeeds } from '../sent-environment.ts';
 import { type VariableUse, variableUseOf, withInstalls } from '../variable-use.ts';
 import type { ExaminedCommand, PreparationContext } from './examine-command.ts';
@@ -76,13 +77,14 @@ async function isPytestSilent({ calls, reader }: Caller, root: string): Promise<
 /**
  * Asks again with what only the project's scan tells. A node may have to install the dependencies,
  * and pip without its index takes a public package of the same name. And no second try follows
- * skips on another platform, in a private tree, or that the runner's settings hide.
+ * skips on another platform, in a private tree, or that the runner's settings hide. Nor does one
+ * follow skips that are known here, and those may have been counted before a secret was exported.
  */
 export async function whyScannedNeedsSecrets(
   command: ExaminedCommand,
   roots: readonly string[] | null,
   terms: WorkspaceTerms | null,
-  { projects, origin, environments }: PreparationContext,
+  { projects, origin, environments, track }: PreparationContext,
 ): Promise<ReasonToStay | null> {
   const { job, spec, routing } = command;
   const scanned = projects.scannedFor(job);
@@ -99,6 +101,7 @@ export async function whyScannedNeedsSecrets(
     mayChangePlatform ||
     sync.clean ||
     !sync.returns ||
+    track.skipsHere(trackedSpecOf(spec, command.checks)) > 0 ||
     (await isPytestSilent(command.caller, root));
   const installs = installPlan.ok ? installPlan.value.map(({ run }) => run) : [];
   if (installs.length === 0 && !areSkipsAccepted) return null;

@@ -29,6 +29,7 @@ export const NEW_NODE: Omit<PreparationContext, 'directories' | 'machineLists' |
     variablesNewToWholes: () => [],
     statesElsewhere: () => [],
     whyHere: () => null,
+    skipsHere: () => 0,
     leftOutNodes: async () => new Map(),
     nodesUnfitForFirstTry: () => new Map(),
     nodesUnfitForGroup: () => new Map(),
