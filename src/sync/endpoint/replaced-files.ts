@@ -9,7 +9,7 @@ import {
   renameSync,
   rmSync,
 } from 'node:fs';
-import { bytesOfText, MIB, sumOf, systemCodeOf } from '../../util/index.ts';
+import { bytesOfText, KIB, MIB, sumOf, systemCodeOf } from '../../util/index.ts';
 import { ifThere, NO_ACCESS } from '../../platform/files/if-there.ts';
 import { system } from '../../platform/system/this-system.ts';
 import { childPath, folderOf } from '../../protocol/sync/tree-path.ts';
@@ -23,9 +23,10 @@ import type { TreeFolders } from '../files/tree-folders.ts';
  * appended to that.
  */
 const APPENDED_TO_BYTES_MAX = 64 * MIB;
-/** Up to this many kept files of this size in all may wait for a later clean-up. */
+/** Up to this many kept files may wait for a later clean-up. */
 export const WAITING_FILES_MAX = 16;
-const WAITING_BYTES_MAX = 16 * MIB;
+/** Their size in all is small, since the user's limit for the shelf does not count them. */
+const WAITING_BYTES_MAX = 128 * KIB;
 /** What link(2) and rename(2) answer if the two paths are on different file systems. */
 export const OTHER_DISK = 'EXDEV';
 /** What link(2) answers on a file system without hard links, or for a file of another account. */
