@@ -12,6 +12,8 @@ const STDIN_FILES: readonly string[] = ['/dev/stdin', '/dev/fd/0', '/proc/self/f
 const NO_FILE = /^(?:\d*-?|\/dev\/(?:null|stdout|stderr|tty|fd\/\d+)|>\(.*)$/s;
 /** These read stdin, unless they have more operands than this. */
 const FILTERS = byNames({ 'base64 gzip gunzip zcat xz sort': 0, 'sed awk jq grep': 1, tr: 2 });
+/** With this option and without a path, grep searches the current folder. */
+const RECURSIVE = /^-[a-zA-Z]*[rR]|^--(?:dereference-)?recursive$/;
 /** Long options alone count, since `cat -v` and `bash -h` read their input. */
 const ONLY_PRINTS: readonly string[] = ['--help', '--version', '-help', '-version'];
 /** With these options of its own, fish prints a text or runs a line. */
@@ -61,6 +63,7 @@ function valuesOfDd({ name, args }: Invocation, key: string): string[] {
 
 function isFilter(call: Invocation): boolean {
   if (call.name === 'dd') return valuesOfDd(call, 'if=').length === 0;
+  if (call.name === 'grep' && call.args.some(({ text }) => RECURSIVE.test(text))) return false;
   const operands = call.args.filter(({ text }) => !text.startsWith('-'));
   return operands.length <= (FILTERS.get(call.name) ?? -1);
 }

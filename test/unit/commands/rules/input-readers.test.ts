@@ -117,6 +117,8 @@ it.each([
   ['cat | gunzip | sudo tee f', 'cat'],
   ['base64 -d | tee', null],
   ['base64 f | tee g', null],
+  ['grep -rn TODO | tee g', null],
+  ['grep -n TODO | tee g', 'grep'],
   ['cp f g && jq -n 1', null],
   ['cat', null],
   ['make > log', null],
