@@ -1,7 +1,7 @@
 // When an endpoint asks the system whether the files that it has replaced are still open.
 import { appendFileSync, closeSync, linkSync, openSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
+import { afterEach, expect, test, vi } from 'vitest';
 import { namesIn } from '../../../src/platform/files/if-there.ts';
 import { system } from '../../../src/platform/system/this-system.ts';
 import { FolderEndpoint } from '../../../src/sync/endpoint/folder-endpoint.ts';
@@ -53,10 +53,10 @@ test('one question serves the files that many rounds have replaced here', async 
 test('what is written to a replaced file that waits is brought back, also after a restart', async () => {
   const { path, start, replace } = endpointWithFile();
   const fd = openSync(path, 'a');
-  onTestFinished(() => closeSync(fd));
   await replace('new\n');
 
   appendFileSync(fd, 'late\n');
+  closeSync(fd);
   await start().finish();
   expect(readFileSync(path, 'utf8')).toBe('new\nlate\n');
 });
