@@ -43,8 +43,11 @@ const RUNS_MIN = 4;
 /** The runs of a text that is made of words are at least this long on average. */
 const WORD_CHARS_MIN = 3.5;
 const UNBROKEN_STRETCH = /[A-Za-z\d]{16,}/g;
-/** Short words between separators, as in `user:v2:id`. */
-const PHRASE = /^(?:(?:[a-z]+\d{0,2}|\d{1,4}|\$?\{\w*\})(?:[:._/-]|$)){3,}$/;
+/**
+ * Short words between separators, as in `user:v2:id` or `user.${id}.name`. Without a colon or a
+ * placeholder, that may be a password.
+ */
+const PHRASE = /^(?=.*[:{])(?:(?:[a-z]+\d{0,2}|\d{1,4}|\$?\{\w*\})(?:[:._/-]|$)){3,}$/;
 const DIGITS_AROUND_LETTERS = /\d[A-Za-z]+\d/;
 
 /** Why a text counts as a secret; null if it does not. A password that a person chose is not found. */

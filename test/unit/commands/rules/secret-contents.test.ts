@@ -19,6 +19,8 @@ test.each([
   'const apiKey = `RANDOM`',
   'token := "RANDOM"',
   "CACHE_KEY = 'user:v2:RANDOM'",
+  'db_password: my-dog-rex-99',
+  'api_key: "k7-xq2-m9-zt41-b8"',
   '<password>RANDOM</password>',
   '<add key="ApiKey" value="RANDOM"/>',
   '"Authorization": "Bearer RANDOM"',
