@@ -291,7 +291,11 @@ export class EnvironmentFilter {
 
     // An edit may add a name at any time, so only the items of a batch share this search. It is for
     // all kinds, since a search for other names would have to read all sources again.
-    const searched = all.map(nameOf);
+    const isUrl = (name: string): boolean => hasUrlWithPassword(submitter.variables[name] ?? '');
+    // Libraries for settings, such as pydantic, fill a field `database_url` from DATABASE_URL.
+    const spellingsOf = (name: string): string[] =>
+      isUrl(name) ? [...new Set([name, name.toLowerCase()])] : [name];
+    const searched = all.map(nameOf).flatMap(spellingsOf);
     const subject = ['undecided', spec.batch ?? job, roots[0] ?? '', ...searched];
     const found = await this.#sharedSearch(subject, () => this.#namesIn(roots, searched));
     if (found === null) return { inUse: undecided, wasSearched: false };
@@ -301,12 +305,11 @@ export class EnvironmentFilter {
     const isUsed = async (variable: UndecidedVariable): Promise<boolean> => {
       const { name, kind } = variable;
       if (countsUnnamed(variable) || mentions.has(name)) return true;
-      const isUrl = hasUrlWithPassword(submitter.variables[name] ?? '');
-      if (isUrl && (await isReadByTool(name, roots[0] ?? spec.cwd, use))) return true;
+      if (isUrl(name) && (await isReadByTool(name, roots[0] ?? spec.cwd, use))) return true;
 
       // Without a path or a URL, a program may take a default, and its tests may pass on other data.
-      const areSkipsCounted = use.areSkipsCounted && kind === 'secret' && !isUrl;
-      const own = foundByName.get(name) ?? [];
+      const areSkipsCounted = use.areSkipsCounted && kind === 'secret' && !isUrl(name);
+      const own = spellingsOf(name).flatMap((one) => foundByName.get(one) ?? []);
       return isReadBy({ ...use, areSkipsCounted }, own, (names) => this.#namesIn(roots, names));
     };
     const areUsed = await Promise.all(undecided.map(isUsed));

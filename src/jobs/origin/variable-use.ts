@@ -96,12 +96,12 @@ export async function isReadBy(
   const reader = new SmallFileReader();
   const matters = async (mention: Mention): Promise<boolean> => {
     const { root, path } = mention;
-    if (TEMPLATE_OR_LOGIN.test(path)) return false;
+    if (TEMPLATE_OR_LOGIN.test(path)) return use.programs.includes('envsubst');
     if (hasTasks(path)) return isReadByTasks(mention, mentions, use, reader);
     if (FILE_OF_TESTS.test(path) || SETTINGS_OF_RUNNERS.test(path)) return true;
     if (isCalled(path, use)) return true;
     if (use.areSkipsCounted) return INLINE_TESTS.test((await reader.text(join(root, path))) ?? '');
-    return !isScript(path) || mayBeCalledUnseen(path, search);
+    return !isScript(path) || mayBeCalledUnseen(path, search, use, reader);
   };
 
   for (const mention of mentions) if (await matters(mention)) return true;
@@ -114,38 +114,60 @@ const isScript = (path: string): boolean => SHELL_SCRIPT.test(path) || FOLDER_OF
 const isCalled = (path: string, { words }: VariableUse): boolean =>
   words.has(basename(path)) || (isScript(path) && words.has(parse(path).name));
 
-/** CMake may run a script, and a bundler's settings may import one, without its extension. */
-async function mayBeCalledUnseen(script: string, search: Search): Promise<boolean> {
+/**
+ * CMake may run a script, and a bundler's settings may import one, without its extension. A makefile
+ * may call one in `$(shell …)`, or through a variable.
+ */
+async function mayBeCalledUnseen(
+  script: string,
+  search: Search,
+  use: VariableUse,
+  reader: SmallFileReader,
+): Promise<boolean> {
   const { name, base } = parse(script);
   const callers = await search([SHELL_SCRIPT.test(script) || surelyActs(name) ? base : name]);
-  return callers?.some(({ path }) => path !== script && !hasTasks(path)) ?? true;
+  if (callers === null || callers.some(({ path }) => path !== script && !hasTasks(path)))
+    return true;
+
+  const makefiles = callers.filter(({ path }) => MAKEFILE.test(path));
+  return (await partThatMayRun(makefiles, use, reader)).includes(base);
 }
 
 /** A task that is named as a check or a build counts always, since any program may start it. */
+function mayRun(task: string, { words }: VariableUse): boolean {
+  const [first = ''] = partsOf(task.replace(/^(?:pre|post)/, ''));
+  return words.has(task) || words.has(first) || saysCheckOrBuild(first);
+}
+
+/** The text of these makefiles, without the tasks that the command does not run. */
+async function partThatMayRun(
+  makefiles: readonly Mention[],
+  use: VariableUse,
+  reader: SmallFileReader,
+): Promise<string> {
+  const texts = await Promise.all(makefiles.map(({ root, path }) => reader.text(join(root, path))));
+  return texts
+    .join('\n')
+    .replaceAll(MAKE_TASK, (rule, task: string) => (mayRun(task, use) ? rule : ''));
+}
+
 async function isReadByTasks(
   { name, root, path }: Mention,
   all: readonly Mention[],
-  { words }: VariableUse,
+  use: VariableUse,
   reader: SmallFileReader,
 ): Promise<boolean> {
-  const mayRun = (task: string): boolean => {
-    const [first = ''] = partsOf(task.replace(/^(?:pre|post)/, ''));
-    return words.has(task) || words.has(first) || saysCheckOrBuild(first);
-  };
   if (!MAKEFILE.test(path)) {
     const scripts = Object.entries(await readScripts(join(root, dirname(path)), reader));
     const naming = scripts.filter(([, text]) => hasWord(text, name));
-    return naming.length === 0 || naming.some(([task]) => mayRun(task));
+    return naming.length === 0 || naming.some(([task]) => mayRun(task, use));
   }
 
   // One makefile may set what another one beside it uses.
   const beside = all.filter(
     (one) => MAKEFILE.test(one.path) && dirname(one.path) === dirname(path),
   );
-  const texts = await Promise.all(beside.map((one) => reader.text(join(one.root, one.path))));
-  const text = texts
-    .join('\n')
-    .replaceAll(MAKE_TASK, (rule, task: string) => (mayRun(task) ? rule : ''));
+  const text = await partThatMayRun(beside, use, reader);
   return hasWord(text, name) && !setsItself(text, name);
 }
 

@@ -137,6 +137,30 @@ describe('what keeps a command here', () => {
 
   it.each<Setting & { what: string; remedy: string }>([
     { what: 'a secret that a source names', files, remedy: SEND_KEY },
+    {
+      what: 'a URL with a password that a source names in small letters, as for pydantic',
+      files: { 'config.py': 'database_url: str = "sqlite:///dev.db"' },
+      environment: { DATABASE_URL: 'postgres://ada:hush@db.example.invalid/app' },
+      line: 'pytest',
+      areSkipsCounted: true,
+      remedy: '`meshwork secrets send DATABASE_URL`',
+    },
+    {
+      what: 'a secret of a script that the makefile calls while it is read',
+      files: {
+        Makefile: '$(shell scripts/genkey.sh)\napp: a.c\n\tcc -o app a.c\n',
+        'scripts/genkey.sh': 'echo "$MAPS_KEY" > key.h',
+      },
+      remedy: SEND_KEY,
+    },
+    {
+      what: 'a secret of a template that envsubst fills in',
+      files: {
+        Makefile: 'config.h: config.h.example\n\tenvsubst < config.h.example > config.h\n',
+        'config.h.example': '#define KEY "${MAPS_KEY}"',
+      },
+      remedy: SEND_KEY,
+    },
     { what: 'a secret that its words name', line: 'make KEY=$MAPS_KEY', remedy: SEND_KEY },
     {
       what: 'a secret for a bundle, even if it only lints',
