@@ -213,10 +213,11 @@ try {
   const tests = await testsProject(projects);
   const build = await buildJob(projects, tests);
   await startNodes(mesh);
-  await makeReady(mesh, tests);
   heading('Connecting a real MCP client to `meshwork mcp` on desk');
   console.log(`tools: ${(await mcp.connect(mesh.environmentOf('desk'), projects)).join(', ')}`);
   await runBuild(mcp, build);
+  // This comes second, since its times would let chance decide which node seems faster for the build.
+  await makeReady(mesh, tests);
   await runTests(mcp, tests);
   printTable();
   await splitTests(mcp, tests);
