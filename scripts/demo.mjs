@@ -216,7 +216,7 @@ try {
   heading('Connecting a real MCP client to `meshwork mcp` on desk');
   console.log(`tools: ${(await mcp.connect(mesh.environmentOf('desk'), projects)).join(', ')}`);
   await runBuild(mcp, build);
-  // This comes second, since its times would let chance decide which node seems faster for the build.
+  // `init` follows the build, since the times that it measures here would rank the nodes by chance.
   await makeReady(mesh, tests);
   await runTests(mcp, tests);
   printTable();

@@ -289,12 +289,13 @@ export class EnvironmentFilter {
     const undecided = all.filter(({ kind }) => kinds.includes(kind));
     if (undecided.every(countsUnnamed)) return { inUse: undecided, wasSearched: true };
 
-    // An edit may add a name at any time, so only the items of a batch share this search. It is for
-    // all kinds, since a search for other names would have to read all sources again.
     const isUrl = (name: string): boolean => hasUrlWithPassword(submitter.variables[name] ?? '');
     // Libraries for settings, such as pydantic, fill a field `database_url` from DATABASE_URL.
     const spellingsOf = (name: string): string[] =>
       isUrl(name) ? [...new Set([name, name.toLowerCase()])] : [name];
+
+    // An edit may add a name at any time, so only the items of a batch share this search. It is for
+    // all kinds, since a search for other names would have to read all sources again.
     const searched = all.map(nameOf).flatMap(spellingsOf);
     const subject = ['undecided', spec.batch ?? job, roots[0] ?? '', ...searched];
     const found = await this.#sharedSearch(subject, () => this.#namesIn(roots, searched));

@@ -115,8 +115,8 @@ const isCalled = (path: string, { words }: VariableUse): boolean =>
   words.has(basename(path)) || (isScript(path) && words.has(parse(path).name));
 
 /**
- * CMake may run a script, and a bundler's settings may import one, without its extension. A makefile
- * may call one in `$(shell …)`, or through a variable.
+ * Whether a command may run a script that its words don't name. CMake or a makefile's `$(shell …)`
+ * may call the script, and a bundler's settings may import it without its extension.
  */
 async function mayBeCalledUnseen(
   script: string,

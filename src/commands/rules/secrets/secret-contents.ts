@@ -44,8 +44,8 @@ const RUNS_MIN = 4;
 const WORD_CHARS_MIN = 3.5;
 const UNBROKEN_STRETCH = /[A-Za-z\d]{16,}/g;
 /**
- * Short words between separators, as in `user:v2:id` or `user.${id}.name`. Without a colon or a
- * placeholder, that may be a password.
+ * Matches the key of a cache, such as `user:v2:id` or `user.${id}.name`. It needs a colon or a
+ * placeholder, since short words such as `my-dog-rex-99` may be a password.
  */
 const PHRASE = /^(?=.*[:{])(?:(?:[a-z]+\d{0,2}|\d{1,4}|\$?\{\w*\})(?:[:._/-]|$)){3,}$/;
 const DIGITS_AROUND_LETTERS = /\d[A-Za-z]+\d/;
