@@ -1,7 +1,7 @@
 // Finds a command that seems to need the stdin of its line. With an empty input such a command
 // passes, and has done harm or nothing: `cat > conf` empties the file, and `bash` runs no step.
 import type { Redirection, SyntaxNode } from 'unbash';
-import { byNames, itemsBefore } from '../../util/index.ts';
+import { byNames, itemsBefore, wordSet } from '../../util/index.ts';
 import type { Command } from '../../protocol/jobs/job-spec.ts';
 import { wordsWrittenBy } from './disk-writes.ts';
 import { type Invocation, type Step, type Walk, walkCommand } from './shell/command-walk.ts';
@@ -12,6 +12,8 @@ const STDIN_FILES: readonly string[] = ['/dev/stdin', '/dev/fd/0', '/proc/self/f
 const NO_FILE = /^(?:\d*-?|\/dev\/(?:null|stdout|stderr|tty|fd\/\d+)|>\(.*)$/s;
 /** These read stdin, unless they have more operands than this. */
 const FILTERS = byNames({ 'base64 gzip gunzip zcat xz sort': 0, 'sed awk jq grep': 1, tr: 2 });
+/** Their options or their script may do without an input, as in `jq -n` and awk's `BEGIN`. */
+const SCRIPTED = wordSet('sed awk jq grep');
 /** With this option and without a path, grep searches the current folder. */
 const RECURSIVE = /^-[a-zA-Z]*[rR]|^--(?:dereference-)?recursive$/;
 /** Long options alone count, since `cat -v` and `bash -h` read their input. */
@@ -34,8 +36,10 @@ export function readerOfInput(command: Command): string | null {
 export function writerOfInput(command: Command): string | null {
   const walk = walkCommand(command);
   const calls = callsWithOuterInput(walk.course);
-  const writes = writesFile(walk, calls) || walk.invocations.some(savesItsInput);
-  return writes ? (calls.find(takesInput)?.name ?? null) : null;
+  const isSavedLater = walk.invocations.some(savesItsInput);
+  const writes = (call: Invocation): boolean =>
+    writesFile(walk, calls) || savesItsInput(call) || (isSavedLater && !SCRIPTED.has(call.name));
+  return calls.find((call) => takesInput(call) && writes(call))?.name ?? null;
 }
 
 const takesInput = (call: Invocation): boolean => readsInput(call) || isFilter(call);
