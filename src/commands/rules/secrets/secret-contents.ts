@@ -43,10 +43,9 @@ const RUNS_MIN = 4;
 /** The runs of a text that is made of words are at least this long on average. */
 const WORD_CHARS_MIN = 3.5;
 const UNBROKEN_STRETCH = /[A-Za-z\d]{16,}/g;
-/**
- * Matches the key of a cache, such as `user:v2:id` or `user.${id}.name`. It needs a colon or a
- * placeholder, since short words such as `my-dog-rex-99` may be a password.
- */
+/** The name of a key to look something up, such as `CACHE_KEY`, has no word of credentials. */
+const NAME_OF_LOOKUP_KEY = /^(?!.*(?:api|secret|pass|token|auth|private|access)).*key$/i;
+/** The value of such a key is made of short words, as in `user:v2:id` or `user.${id}.name`. */
 const PHRASE = /^(?=.*[:{])(?:(?:[a-z]+\d{0,2}|\d{1,4}|\$?\{\w*\})(?:[:._/-]|$)){3,}$/;
 const DIGITS_AROUND_LETTERS = /\d[A-Za-z]+\d/;
 
@@ -67,7 +66,10 @@ function hasRandomSetting(text: string): boolean {
   for (const { groups = {} } of text.matchAll(SETTING)) {
     const { name = '', quote = '', value = '' } = groups;
     const isCode = quote === '' && /[([]/.test(value);
-    if (!isCode && namesSecret(name) && looksRandom(value)) return true;
+    if (isCode || !namesSecret(name)) continue;
+
+    const isLookupKey = NAME_OF_LOOKUP_KEY.test(name) && PHRASE.test(value);
+    if (!isLookupKey && looksRandom(value)) return true;
   }
   return false;
 }
@@ -83,7 +85,6 @@ function namesSecret(name: string): boolean {
 
 function looksRandom(value: string): boolean {
   if (PLACEHOLDER.test(value) || PATH_OF_FILE.test(value) || !/[A-Za-z]/.test(value)) return false;
-  if (PHRASE.test(value)) return false;
 
   const runs = value.match(RUN) ?? [];
   if (runs.length >= RUNS_MIN && runs.join('').length < WORD_CHARS_MIN * runs.length) return true;

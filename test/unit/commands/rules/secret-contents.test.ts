@@ -20,6 +20,8 @@ test.each([
   'token := "RANDOM"',
   "CACHE_KEY = 'user:v2:RANDOM'",
   'db_password: my-dog-rex-99',
+  'db_password: my:dog:rex:99',
+  "SECRET_KEY = 'my:dog:rex:99'",
   'api_key: "k7-xq2-m9-zt41-b8"',
   '<password>RANDOM</password>',
   '<add key="ApiKey" value="RANDOM"/>',
