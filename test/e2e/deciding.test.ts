@@ -234,6 +234,7 @@ describe('a job that has to leave', () => {
       'report.js': 'console.log(process.env.DATABASE_URL ?? "default");\n',
       'own.sh': 'export DATABASE_URL=sqlite:test.db\necho "$DATABASE_URL"\n',
       'unset.sh': 'unset DATABASE_URL\necho "${DATABASE_URL:-default}"\n',
+      'comment.sh': '# This needs no DATABASE_URL.\necho needs none\n',
       'fallback.sh': 'DATABASE_URL=${DATABASE_URL:-default}\necho "$DATABASE_URL"\n',
     };
     const project = shop({ DATABASE_URL }, files);
@@ -259,6 +260,8 @@ describe('a job that has to leave', () => {
     { words: '-- env DATABASE_URL=other ./report.sh', out: 'other' },
     { words: '-- sh own.sh', out: 'sqlite:test.db' },
     { words: '-- sh unset.sh', out: 'default' },
+    { words: '-- env -u DATABASE_URL ./report.sh', out: 'default' },
+    { words: '-- sh comment.sh', out: 'needs none' },
     { words: '-- make build', out: 'built' },
   ])('`$words` does not miss that URL, and runs', async ({ words, out }) => {
     expect(await withDatabase()(words)).toMatchObject({

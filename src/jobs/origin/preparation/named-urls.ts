@@ -7,6 +7,9 @@ import { ENV_NAME } from '../../../protocol/jobs/job-spec.ts';
 import { textOf } from '../../rules/history/command-key.ts';
 import type { ExaminedCommand } from './examine-command.ts';
 
+const UNSETS = String.raw`\b(?:unset|env -u) `;
+const LINE_OF_COMMENT = /^[ \t]*(?:#|\/\/) .*/gm;
+
 /** The names of those variables, whether or not they are sent. */
 export async function urlsNamedBy(command: ExaminedCommand): Promise<string[]> {
   const { spec, environment } = command;
@@ -18,8 +21,8 @@ export async function urlsNamedBy(command: ExaminedCommand): Promise<string[]> {
   const line = (spec.group?.commands ?? [spec.command]).map(textOf).join('\n');
   const scripts = await textsOfScripts(command);
   return urls.filter((name) => {
-    const isSetByLine = new RegExp(`\\b${name}=`).test(line);
-    const read = new RegExp(`\\b${name}\\b(?!=)`);
+    const isSetByLine = new RegExp(`\\b${name}=|${UNSETS}${name}\\b`).test(line);
+    const read = new RegExp(`(?<!${UNSETS})\\b${name}\\b(?!=)`);
     const isReadBy = (script: string): boolean => read.test(partThatInherits(script, name));
     return read.test(line) || (!isSetByLine && scripts.some(isReadBy));
   });
@@ -38,5 +41,5 @@ async function textsOfScripts({ caller }: ExaminedCommand): Promise<string[]> {
     return word === undefined ? [] : resolve(folder, word.text);
   });
   const texts = await Promise.all(paths.map((path) => caller.reader.text(path)));
-  return texts.filter((text) => text !== null);
+  return texts.filter((text) => text !== null).map((text) => text.replaceAll(LINE_OF_COMMENT, ''));
 }
