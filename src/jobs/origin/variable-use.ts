@@ -10,10 +10,11 @@ import {
   FILE_OF_TESTS,
   FOLDER_OF_SCRIPTS,
   INLINE_TESTS,
+  LOGIN_OF_PACKAGES,
   MAKEFILE,
   SETTINGS_OF_RUNNERS,
   SHELL_SCRIPT,
-  TEMPLATE_OR_LOGIN,
+  TEMPLATE,
   UNASKED_READERS,
 } from '../../toolchains/tables/variable-readers.ts';
 import { fitsWildcards, holdsPath, wordsIn } from '../../util/index.ts';
@@ -42,7 +43,8 @@ const MAKE_TASK = /^([\w-]+):(?!=|[^#\n]*\w\.\w).*\n(?:\t.*\n?)+/gm;
 const CONDITIONAL_PART = /^ *ifn?(?:eq|def)\b.*^ *endif\b/ms;
 
 const partsOf = (text: string): string[] => text.match(/[\w-]+/g) ?? [];
-const hasWord = (text: string, name: string): boolean => text.split(/\W/).includes(name);
+const hasWord = (text: string, name: string): boolean =>
+  new RegExp(String.raw`(?<!\w)${RegExp.escape(name)}(?!\w)`).test(text);
 
 export function variableUseOf(calls: Caller['calls'], areSkipsCounted: boolean): VariableUse {
   const texts = calls.flatMap(({ invocation: { argv, scripts }, reachedTasks = [] }) => [
@@ -96,7 +98,8 @@ export async function isReadBy(
   const reader = new SmallFileReader();
   const matters = async (mention: Mention): Promise<boolean> => {
     const { root, path } = mention;
-    if (TEMPLATE_OR_LOGIN.test(path)) return use.programs.includes('envsubst');
+    if (LOGIN_OF_PACKAGES.test(path)) return false;
+    if (TEMPLATE.test(path)) return mayBeFilledIn(path, search, use);
     if (hasTasks(path)) return isReadByTasks(mention, mentions, use, reader);
     if (FILE_OF_TESTS.test(path) || SETTINGS_OF_RUNNERS.test(path)) return true;
     if (isCalled(path, use)) return true;
@@ -113,6 +116,14 @@ const hasTasks = (path: string): boolean =>
 const isScript = (path: string): boolean => SHELL_SCRIPT.test(path) || FOLDER_OF_SCRIPTS.test(path);
 const isCalled = (path: string, { words }: VariableUse): boolean =>
   words.has(basename(path)) || (isScript(path) && words.has(parse(path).name));
+
+/** A template gets the shell's values from envsubst, or from a file of the command that names it. */
+async function mayBeFilledIn(template: string, search: Search, use: VariableUse): Promise<boolean> {
+  if (use.programs.includes('envsubst') || isCalled(template, use)) return true;
+  const naming = await search([basename(template)]);
+  const readers = naming?.filter(({ path }) => !TEMPLATE.test(path) && !path.endsWith('ignore'));
+  return readers === undefined || isReadBy(use, readers, search);
+}
 
 /**
  * Whether a command may run a script that its words don't name. CMake or a makefile's `$(shell …)`
@@ -173,8 +184,9 @@ async function isReadByTasks(
 
 /** `SRC ?= a`, `SRC := $(SRC) a`, a condition on it and a recipe's `$$SRC` all see the shell's value. */
 function setsItself(makefile: string, name: string): boolean {
-  const sets = String.raw`^(?:(?:export|override) +)*${name}[ \t]*:*=`;
-  const inherits = String.raw`(?:${sets}.*|^\s*if.*|\$\$\{?)\b${name}\b`;
+  const word = RegExp.escape(name);
+  const sets = String.raw`^(?:(?:export|override) +)*${word}[ \t]*:*=`;
+  const inherits = String.raw`(?:${sets}.*|^\s*if.*|\$\$\{?)\b${word}\b`;
   const isAlwaysSet = new RegExp(sets, 'm').test(makefile.replace(CONDITIONAL_PART, ''));
   return isAlwaysSet && !new RegExp(inherits, 'm').test(makefile);
 }

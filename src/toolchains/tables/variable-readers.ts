@@ -24,9 +24,11 @@ export const QUIET_PYTEST = {
   setting: /^addopts *=[^\n]*?(?:\n[ \t][^\n]*?)*?[\s"'](?:-[a-z]*q|--quiet\b)/m,
 };
 
-/** Nothing reads a template. A package manager that lacks its token fails, and says so. */
-export const TEMPLATE_OR_LOGIN =
-  /(?:^|\/)(?:[^/]*env[^/]*\.(?:example|sample|template|dist)|\.?env\.(?:example|sample|template)\.\w+|(?:example|sample)\.env|[^/]+\.(?:example|sample)|\.npmrc|\.yarnrc(?:\.yml)?|\.pypirc|pip\.conf)$/;
+/** A package manager that lacks the token of such a file fails, and says so. */
+export const LOGIN_OF_PACKAGES = /(?:^|\/)(?:\.npmrc|\.yarnrc(?:\.yml)?|\.pypirc|pip\.conf)$/;
+
+export const TEMPLATE =
+  /(?:^|\/)(?:[^/]*env[^/]*\.(?:example|sample|template|dist)|\.?env\.(?:example|sample|template)\.\w+|(?:example|sample)\.env|[^/]+\.(?:example|sample))$/;
 
 export const SHELL_SCRIPT = /\.(?:ba|z)?sh$/;
 export const FOLDER_OF_SCRIPTS = /^(?:scripts?|bin|tools|hack|ci)\//;

@@ -161,6 +161,15 @@ describe('what keeps a command here', () => {
       },
       remedy: SEND_KEY,
     },
+    {
+      what: 'a secret of a template that its own script fills in',
+      files: {
+        Makefile: 'config.h:\n\tpython3 fill.py\n',
+        'fill.py': 'print(os.path.expandvars(open("config.h.example").read()))',
+        'config.h.example': '#define KEY "${MAPS_KEY}"',
+      },
+      remedy: SEND_KEY,
+    },
     { what: 'a secret that its words name', line: 'make KEY=$MAPS_KEY', remedy: SEND_KEY },
     {
       what: 'a secret for a bundle, even if it only lints',
@@ -232,6 +241,15 @@ describe('what keeps a command here', () => {
   });
 
   it.each<Setting & { what: string }>([
+    {
+      what: 'a secret of a template that only git and another task name',
+      files: {
+        Makefile: 'app: a.c\n\tcc -o app a.c\nsetup:\n\tcp .env.example .env\n',
+        'package.json': '{"scripts": {"setup": "cp .env.example .env"}}',
+        '.gitignore': '!.env.example',
+        '.env.example': 'MAPS_KEY=',
+      },
+    },
     { what: 'a secret that nothing names', files: { 'src/main.js': 'OTHER_MAPS_KEY' } },
     { what: 'a secret that a source names, if it only lints', files, kinds: ['bundle'] },
     { what: 'a secret that may be sent', files, decisions: { MAPS_KEY: 'send' } },
