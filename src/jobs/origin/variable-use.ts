@@ -3,7 +3,7 @@
 // a test that misses the variable then fails or is counted, and runs again here.
 import { basename, dirname, join, parse } from 'node:path';
 import { type Caller, readScripts } from '../../commands/index.ts';
-import { saysCheckOrBuild, surelyActs } from '../../commands/rules/classes/names.ts';
+import { surelyActs } from '../../commands/rules/classes/names.ts';
 import { SmallFileReader } from '../../platform/files/small-file-reader.ts';
 import { withParents } from '../../platform/files/with-parents.ts';
 import {
@@ -100,7 +100,7 @@ export async function isReadBy(
     const { root, path } = mention;
     if (LOGIN_OF_PACKAGES.test(path)) return false;
     if (TEMPLATE.test(path)) return mayBeFilledIn(path, search, use);
-    if (hasTasks(path)) return isReadByTasks(mention, mentions, use, reader);
+    if (hasTasks(path)) return isReadByTasks(mention, use, reader);
     if (FILE_OF_TESTS.test(path) || SETTINGS_OF_RUNNERS.test(path)) return true;
     if (isCalled(path, use)) return true;
     if (use.areSkipsCounted) return INLINE_TESTS.test((await reader.text(join(root, path))) ?? '');
@@ -126,8 +126,8 @@ async function mayBeFilledIn(template: string, search: Search, use: VariableUse)
 }
 
 /**
- * Whether a command may run a script that its words don't name. CMake or a makefile's `$(shell …)`
- * may call the script, and a bundler's settings may import it without its extension.
+ * Whether a command may run a script that its words don't name. A loop or an import may reach any
+ * script without its name, so only one such as `release.sh` is trusted to have no hidden caller.
  */
 async function mayBeCalledUnseen(
   script: string,
@@ -136,7 +136,9 @@ async function mayBeCalledUnseen(
   reader: SmallFileReader,
 ): Promise<boolean> {
   const { name, base } = parse(script);
-  const callers = await search([SHELL_SCRIPT.test(script) || surelyActs(name) ? base : name]);
+  if (!surelyActs(name)) return true;
+
+  const callers = await search([base]);
   if (callers === null || callers.some(({ path }) => path !== script && !hasTasks(path)))
     return true;
 
@@ -144,10 +146,10 @@ async function mayBeCalledUnseen(
   return (await partThatMayRun(makefiles, use, reader)).includes(base);
 }
 
-/** A task that is named as a check or a build counts always, since any program may start it. */
+/** Any program may start a task unseen, so only one such as `release` or `setup` has to be named. */
 function mayRun(task: string, { words }: VariableUse): boolean {
   const [first = ''] = partsOf(task.replace(/^(?:pre|post)/, ''));
-  return words.has(task) || words.has(first) || saysCheckOrBuild(first);
+  return words.has(task) || words.has(first) || !(surelyActs(first) || first === 'setup');
 }
 
 /** The text of these makefiles, without the tasks that the command does not run. */
@@ -163,22 +165,19 @@ async function partThatMayRun(
 }
 
 async function isReadByTasks(
-  { name, root, path }: Mention,
-  all: readonly Mention[],
+  mention: Mention,
   use: VariableUse,
   reader: SmallFileReader,
 ): Promise<boolean> {
+  const { name, root, path } = mention;
   if (!MAKEFILE.test(path)) {
     const scripts = Object.entries(await readScripts(join(root, dirname(path)), reader));
     const naming = scripts.filter(([, text]) => hasWord(text, name));
     return naming.length === 0 || naming.some(([task]) => mayRun(task, use));
   }
 
-  // One makefile may set what another one beside it uses.
-  const beside = all.filter(
-    (one) => MAKEFILE.test(one.path) && dirname(one.path) === dirname(path),
-  );
-  const text = await partThatMayRun(beside, use, reader);
+  // What another makefile sets does not count, since that one may not be included.
+  const text = await partThatMayRun([mention], use, reader);
   return hasWord(text, name) && !setsItself(text, name);
 }
 

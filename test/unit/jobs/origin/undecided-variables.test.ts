@@ -386,6 +386,41 @@ describe('the file that names a secret', () => {
       what: 'has it behind a computed name',
       files: { Makefile: 'all: $(basename $(wildcard *.c))\napp: app.c\n\tcc $(MAPS_KEY) $<\n' },
     },
+    {
+      what: 'has it behind a computed name, whose sources are in a variable',
+      files: { Makefile: 'all: $(basename $(wildcard *.c))\napp: $(OBJ)\n\tcc $(MAPS_KEY) $^\n' },
+    },
+    {
+      what: 'is a makefile that includes another value only under a condition',
+      files: {
+        Makefile: 'ifdef CI\ninclude ci.mk\nendif\nall:\n\tcc $(MAPS_KEY)\n',
+        'ci.mk': 'MAPS_KEY = dummy\n',
+      },
+    },
+    {
+      what: 'is a script of npm, which a build of another tool may start',
+      line: 'cargo build',
+      files: { 'package.json': '{"scripts": {"stamp": "echo $MAPS_KEY > key.txt"}}' },
+    },
+    {
+      what: 'is a script that such a script of npm calls',
+      line: 'cargo build',
+      files: {
+        'package.json': '{"scripts": {"build": "node scripts/set-env.js"}}',
+        'scripts/set-env.js': USES_KEY,
+      },
+    },
+    {
+      what: 'is a script that a loop calls',
+      files: {
+        Makefile: 'all:\n\tfor s in scripts/*.sh; do sh $$s; done\n',
+        'scripts/genkey.sh': USES_KEY,
+      },
+    },
+    {
+      what: 'is a script that is imported by its folder',
+      files: { 'scripts/env/index.js': USES_KEY, 'build.js': "require('./scripts/env');" },
+    },
   ])('keeps a command here if it $what', async (setting) => {
     expect(await projectWith(setting).whyStay()).toContain(SEND_KEY);
   });
