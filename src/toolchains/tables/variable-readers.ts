@@ -59,10 +59,10 @@ export const UNASKED_READERS: readonly UnaskedReader[] = [
     programs: 'ruby *.rb bundle rails rake rspec cucumber',
     file: 'config/database.yml',
   },
+  // Django and pydantic read these unnamed, and no file at a fixed place shows that they are used.
   {
     variables: '*DATABASE_URL REDIS_URL CACHE_URL CELERY_*',
     programs: 'python* *.py pytest py.test unittest coverage tox nox hatch',
-    file: 'manage.py',
   },
   { variables: 'DATABASE_URL', programs: 'cargo', file: '.sqlx' },
 ];

@@ -543,6 +543,18 @@ describe('a URL with a password', () => {
     { name: 'DATABASE_URL', where: 'with Django', line: 'pytest', files: { 'manage.py': '' } },
     {
       name: 'DATABASE_URL',
+      where: 'with Django in a folder',
+      line: 'pytest',
+      files: { 'src/manage.py': '' },
+    },
+    {
+      name: 'APP_DATABASE_URL',
+      where: 'with a prefix of pydantic',
+      line: 'pytest',
+      files: { 'config.py': 'env_prefix = "APP_"\ndatabase_url: str = "sqlite://"' },
+    },
+    {
+      name: 'DATABASE_URL',
       where: 'with Prisma',
       files: { 'db/schema.prisma': 'env("DATABASE_URL")' },
     },
