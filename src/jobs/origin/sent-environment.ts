@@ -294,11 +294,14 @@ export class EnvironmentFilter {
     const spellingsOf = (name: string): string[] =>
       isUrl(name) ? [...new Set([name, name.toLowerCase()])] : [name];
 
-    // An edit may add a name at any time, so only the items of a batch share this search. It is for
-    // all kinds, since a search for other names would have to read all sources again.
+    // An edit may add a name at any time, so only the items of a batch share a search.
+    const subject = ['undecided', spec.batch ?? job, roots[0] ?? ''];
+    const search = (names: readonly string[]): SharedSearch['found'] =>
+      this.#sharedSearch([...subject, ...names], () => this.#namesIn(roots, names));
+
+    // All kinds are searched, since a search for other names would have to read all sources again.
     const searched = all.map(nameOf).flatMap(spellingsOf);
-    const subject = ['undecided', spec.batch ?? job, roots[0] ?? '', ...searched];
-    const found = await this.#sharedSearch(subject, () => this.#namesIn(roots, searched));
+    const found = await search(searched);
     if (found === null) return { inUse: undecided, wasSearched: false };
 
     const mentions = mentionsIn(spec.command, searched);
@@ -306,12 +309,12 @@ export class EnvironmentFilter {
     const isUsed = async (variable: UndecidedVariable): Promise<boolean> => {
       const { name, kind } = variable;
       if (countsUnnamed(variable) || mentions.has(name)) return true;
-      if (isUrl(name) && (await isReadByTool(name, roots[0] ?? spec.cwd, use))) return true;
+      if (isUrl(name) && (await isReadByTool(name, roots[0] ?? spec.cwd, use, search))) return true;
 
       // Without a path or a URL, a program may take a default, and its tests may pass on other data.
       const areSkipsCounted = use.areSkipsCounted && kind === 'secret' && !isUrl(name);
       const own = spellingsOf(name).flatMap((one) => foundByName.get(one) ?? []);
-      return isReadBy({ ...use, areSkipsCounted }, own, (names) => this.#namesIn(roots, names));
+      return isReadBy({ ...use, areSkipsCounted }, own, search);
     };
     const areUsed = await Promise.all(undecided.map(isUsed));
     const inUse = undecided.filter((_, at) => areUsed[at]);

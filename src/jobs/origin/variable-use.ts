@@ -75,17 +75,23 @@ export function withInstalls(
 }
 
 /** Whether a tool of the command reads this variable even if no source names it. */
-export async function isReadByTool(name: string, root: string, use: VariableUse): Promise<boolean> {
+export async function isReadByTool(
+  name: string,
+  root: string,
+  use: VariableUse,
+  search: Search,
+): Promise<boolean> {
   const fits = (patterns: string, text: string): boolean =>
     wordsIn(patterns).some((pattern) => fitsWildcards(pattern, text));
   const folders = new Set(use.folders.flatMap(withParents).filter((one) => holdsPath(root, one)));
   const reader = new SmallFileReader();
 
-  for (const { variables, programs, file } of UNASKED_READERS) {
+  for (const { variables, programs, file, inSources } of UNASKED_READERS) {
     if (!fits(variables, name.toUpperCase())) continue;
     if (!use.programs.some((program) => fits(programs, program))) continue;
     if (file === undefined || isCalled(file, use)) return true;
     for (const folder of folders) if (await reader.exists(join(folder, file))) return true;
+    if (inSources !== undefined && (await search(wordsIn(inSources)))?.length !== 0) return true;
   }
   return false;
 }

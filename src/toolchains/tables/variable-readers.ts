@@ -41,6 +41,8 @@ interface UnaskedReader {
   readonly programs: string;
   /** They read it only in a project with this file, whose framework they may load. */
   readonly file?: string;
+  /** Without that file, a source with one of these words shows that such a library is used. */
+  readonly inSources?: string;
 }
 
 /** The tools that take a URL from a variable which no source names. Any tool may use a proxy. */
@@ -59,10 +61,11 @@ export const UNASKED_READERS: readonly UnaskedReader[] = [
     programs: 'ruby *.rb bundle rails rake rspec cucumber',
     file: 'config/database.yml',
   },
-  // Django and pydantic read these unnamed, and no file at a fixed place shows that they are used.
   {
     variables: '*DATABASE_URL REDIS_URL CACHE_URL CELERY_*',
     programs: 'python* *.py pytest py.test unittest coverage tox nox hatch',
+    file: 'manage.py',
+    inSources: 'DJANGO_SETTINGS_MODULE BaseSettings Dynaconf from_prefixed_env',
   },
   { variables: 'DATABASE_URL', programs: 'cargo', file: '.sqlx' },
 ];

@@ -545,13 +545,15 @@ describe('a URL with a password', () => {
       name: 'DATABASE_URL',
       where: 'with Django in a folder',
       line: 'pytest',
-      files: { 'src/manage.py': '' },
+      files: { 'src/manage.py': 'os.environ.setdefault("DJANGO_SETTINGS_MODULE", "app.settings")' },
     },
     {
       name: 'APP_DATABASE_URL',
       where: 'with a prefix of pydantic',
       line: 'pytest',
-      files: { 'config.py': 'env_prefix = "APP_"\ndatabase_url: str = "sqlite://"' },
+      files: {
+        'config.py': 'class Settings(BaseSettings):\n  env_prefix = "APP_"\n  database_url = ""',
+      },
     },
     {
       name: 'DATABASE_URL',
