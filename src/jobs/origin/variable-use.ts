@@ -141,10 +141,13 @@ async function mayBeCalledUnseen(
   use: VariableUse,
   reader: SmallFileReader,
 ): Promise<boolean> {
-  const { name, base } = parse(script);
+  const { dir, name, base } = parse(script);
   if (!surelyActs(name)) return true;
 
-  const callers = await search([base]);
+  // An import leaves out the extension. The bare name would also be found in prose.
+  const imports = ['./', `${basename(dir)}/`, `${basename(dir)}.`, 'import ', 'from ', 'from .'];
+  const spellings = SHELL_SCRIPT.test(script) ? [] : imports.map((before) => before + name);
+  const callers = await search([base, ...spellings]);
   if (callers === null || callers.some(({ path }) => path !== script && !hasTasks(path)))
     return true;
 

@@ -421,6 +421,18 @@ describe('the file that names a secret', () => {
       what: 'is a script that is imported by its folder',
       files: { 'scripts/env/index.js': USES_KEY, 'build.js': "require('./scripts/env');" },
     },
+    {
+      what: 'is named like a release, and is imported without its extension',
+      files: { 'scripts/release.js': USES_KEY, 'build.js': "require('./scripts/release');" },
+    },
+    {
+      what: 'is named like a release, and is imported by its neighbour',
+      files: { 'tools/upload.ts': USES_KEY, 'tools/bundle.ts': "import './upload';" },
+    },
+    {
+      what: 'is named like a release, and is imported by Python',
+      files: { 'tools/release.py': USES_KEY, 'tools/stamp.py': 'from release import KEY' },
+    },
   ])('keeps a command here if it $what', async (setting) => {
     expect(await projectWith(setting).whyStay()).toContain(SEND_KEY);
   });
