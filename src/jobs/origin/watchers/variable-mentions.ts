@@ -98,8 +98,9 @@ export async function namesInProject(
 ): Promise<Mention[] | null> {
   if (paths.length === 0) return [];
 
-  // Prints a path, a NUL and a name for each match of a whole word.
-  const options = ['-ozw', ...names.flatMap((name) => ['-e', name])];
+  // Prints a path, a NUL and a name for each match of a whole word, whatever git's settings are.
+  const format = ['-ozw', '--no-line-number', '--no-column', '--no-color'];
+  const options = [...format, ...names.flatMap((name) => ['-e', name])];
   const pathspecs = [...paths.map((path) => `:(literal)${path}`), ...SKIPPED_FOR_VARIABLES];
   const found = await matchesOf(searchOfSources(root, options, pathspecs, searchPath));
   if (found === null) return null;

@@ -437,6 +437,12 @@ describe('the file that names a secret', () => {
     expect(await projectWith(setting).whyStay()).toContain(SEND_KEY);
   });
 
+  it.each(['lineNumber', 'column'])('is found if the repository sets grep.%s', async (option) => {
+    const { git, whyStay } = projectWith({ files: { 'src/maps.c': USES_KEY } });
+    git('config', `grep.${option}`, 'true');
+    expect(await whyStay()).toContain(SEND_KEY);
+  });
+
   it.each<Setting & { what: string }>([
     {
       what: 'a makefile that sets it',
