@@ -85,12 +85,17 @@ export async function isReadByTool(
     wordsIn(patterns).some((pattern) => fitsWildcards(pattern, text));
   const folders = new Set(use.folders.flatMap(withParents).filter((one) => holdsPath(root, one)));
   const reader = new SmallFileReader();
+  const hasFile = async (file: string): Promise<boolean> => {
+    if (isCalled(file, use)) return true;
+    for (const folder of folders) if (await reader.exists(join(folder, file))) return true;
+    return false;
+  };
 
   for (const { variables, programs, file, inSources } of UNASKED_READERS) {
     if (!fits(variables, name.toUpperCase())) continue;
     if (!use.programs.some((program) => fits(programs, program))) continue;
-    if (file === undefined || isCalled(file, use)) return true;
-    for (const folder of folders) if (await reader.exists(join(folder, file))) return true;
+    if (file === undefined && inSources === undefined) return true;
+    if (file !== undefined && (await hasFile(file))) return true;
     if (inSources !== undefined && (await search(wordsIn(inSources)))?.length !== 0) return true;
   }
   return false;

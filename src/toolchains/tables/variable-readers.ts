@@ -41,9 +41,11 @@ interface UnaskedReader {
   readonly programs: string;
   /** They read it only in a project with this file, whose framework they may load. */
   readonly file?: string;
-  /** Without that file, a source with one of these words shows that such a library is used. */
+  /** A source with one of these words also shows that the project has that framework. */
   readonly inSources?: string;
 }
+
+const PYTHON = 'python* *.py pytest py.test unittest coverage tox nox hatch';
 
 /** The tools that take a URL from a variable which no source names. Any tool may use a proxy. */
 export const UNASKED_READERS: readonly UnaskedReader[] = [
@@ -63,9 +65,11 @@ export const UNASKED_READERS: readonly UnaskedReader[] = [
   },
   {
     variables: '*DATABASE_URL REDIS_URL CACHE_URL CELERY_*',
-    programs: 'python* *.py pytest py.test unittest coverage tox nox hatch',
+    programs: PYTHON,
     file: 'manage.py',
-    inSources: 'DJANGO_SETTINGS_MODULE BaseSettings Dynaconf from_prefixed_env',
+    inSources: 'DJANGO_SETTINGS_MODULE',
   },
+  // These libraries make the name of a variable from a prefix and the name of a setting.
+  { variables: '*', programs: PYTHON, inSources: 'BaseSettings Dynaconf from_prefixed_env' },
   { variables: 'DATABASE_URL', programs: 'cargo', file: '.sqlx' },
 ];

@@ -566,6 +566,12 @@ describe('a URL with a password', () => {
       files: { 'src/manage.py': 'os.environ.setdefault("DJANGO_SETTINGS_MODULE", "app.settings")' },
     },
     {
+      name: 'APP_DB_URL',
+      where: 'with any field of pydantic',
+      line: 'pytest',
+      files: { 'config.py': 'class Settings(BaseSettings):\n  env_prefix = "APP_"\n  db_url = ""' },
+    },
+    {
       name: 'APP_DATABASE_URL',
       where: 'with a prefix of pydantic',
       line: 'pytest',
