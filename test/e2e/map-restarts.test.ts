@@ -52,7 +52,9 @@ it.each(someOf(Object.keys(STOPS), 1))(
     running.child.stdin?.end(numbers(2, 5).join('\n'));
     await peer().up();
     const { code, stdout, stderr } = await running.done;
-    expect({ code, stderr: stderr.toString(), stdout: stdout.toString() }).toEqual({
+    // On a busy machine the node is away for so long that the wait is announced.
+    const otherNotices = stderr.toString().replaceAll(/^meshwork: waits for peer\b.*\n/gm, '');
+    expect({ code, stderr: otherNotices, stdout: stdout.toString() }).toEqual({
       code: 0,
       stderr: '',
       stdout: `${numbers(1, 5).join('\n')}\n`,
