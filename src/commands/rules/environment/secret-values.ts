@@ -54,3 +54,12 @@ export const isOpenLocalUrl = (value: string): boolean =>
     .split(/[\s,]+/)
     .every((entry) => SCHEME.test(entry)) &&
   loginsIn(value).every(({ host, password }) => password === '' && isLocalhost(host));
+
+/** How the tokens of Stripe, GitHub, GitLab, Slack, npm, PyPI and AI services begin. */
+const TOKEN_PREFIXES = String.raw`[sr]k_(?:live|test)_|gh[pousr]_|github_pat_|glpat-|xox[abprs]-|sk-(?:ant|proj)-|pypi-Ag`;
+const TOKEN = new RegExp(String.raw`\b(?:(?:${TOKEN_PREFIXES})[\w-]{8}|(?:npm|hf)_[A-Za-z\d]{30})`);
+
+/** Whether the value of a variable holds a secret, whatever the variable is called. */
+export function holdsSecret(name: string, value: string): boolean {
+  return TOKEN.test(value) || (mayBeSecret(name, value) && hasUrlWithPassword(value));
+}
