@@ -66,6 +66,7 @@ const NODE_FILES = new Set([
   'runner.sock',
   'secret-commits.json',
   'secret-recipients.json',
+  'secret-variables.json',
   'secrets.json',
   'shims/failed',
   'state.json',

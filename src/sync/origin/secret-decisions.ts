@@ -11,6 +11,7 @@ import { DECISIONS_MAX, TREE_PATH_BYTES_MAX } from '../../protocol/sync/file-lim
 import { type CommitNote, commitNotesSchema, FirstCommits } from './secret-commits.ts';
 import { SecretRecipients } from './secret-recipients.ts';
 import { readSecretsFile, writeSecretsFile } from './secrets-files.ts';
+import { VariableAnswers } from './variable-answers.ts';
 import type { WorkTrees } from './work-trees.ts';
 
 const ROOTS_MAX = 1024;
@@ -72,6 +73,7 @@ export class SecretDecisions {
   readonly #commits: FirstCommits;
   readonly #members: () => readonly NodeId[];
   readonly #recipients: SecretRecipients;
+  readonly #answers: VariableAnswers;
 
   /** @param members gives the present members of the mesh */
   constructor(
@@ -82,6 +84,7 @@ export class SecretDecisions {
   ) {
     this.#members = members;
     this.#recipients = new SecretRecipients(join(dirname(path), 'secret-recipients.json'), members);
+    this.#answers = new VariableAnswers(join(dirname(path), 'secret-variables.json'));
     this.#path = path;
     this.#workTrees = workTrees;
     this.#notesPath = join(dirname(path), 'secret-commits.json');
@@ -96,6 +99,23 @@ export class SecretDecisions {
   /** Lets every `send` hold for a node that this machine has installed. */
   noteInstalled(node: NodeId): void {
     this.#recipients.noteInstalled(node);
+  }
+
+  /**
+   * The standing answer about secret variables for that node. A project's own decision comes first.
+   * @throws MeshError `bad_config`
+   */
+  answerFor(node: NodeId): SecretDecision | undefined {
+    return this.#answers.of(node);
+  }
+
+  /**
+   * @param answer null makes meshwork ask again
+   * @returns the nodes whose answer has changed
+   * @throws MeshError `bad_config`, `io`
+   */
+  setAnswer(nodes: readonly NodeId[], answer: SecretDecision | null): NodeId[] {
+    return this.#answers.set(nodes, answer);
   }
 
   /** Call this before the decisions for a job in this folder are read. */
