@@ -103,8 +103,8 @@ const withoutAddresses = (value: string): string =>
 
 /** As in `name=…`, `name: …`, `"name":"…"` and `--name …`. A bare colon is part of an address. */
 const ASSIGNMENT = String.raw`(?:\\?["'] ?:|: | ?=|(?<=--[\w-]{1,40}) (?!-))[ \\"']{0,8}`;
-/** A switch, a level of logging, a path or a placeholder. */
-const NO_SECRET = String.raw`(?:true|false|yes|no|on|off|none|null|debug|info|trace|\d)(?![^\s"',;&}])|[~.]*/|\$[{(\w]|\{[{"]`;
+/** A switch, a level of logging, a colour as in LS_COLORS, a path or a placeholder. */
+const NO_SECRET = String.raw`(?:true|false|yes|no|on|off|none|null|debug|info|trace|\d{1,3})(?![^\s"',;&}])|[~.]*/|\$[{(\w]|\{[{"]`;
 
 /** Matches a setting whose name ends in one of the given ways, and captures its value. */
 const settingNamed = (endings: string, flags = 'i'): RegExp =>
@@ -114,7 +114,7 @@ const PASSWORD_SETTING = settingNamed('pass(?:word|wd|phrase)|(?<![a-z])(?:pass|
 const USER_SETTING = settingNamed(String.raw`\b(?:user(?: ?id|name)?|uid)`);
 const HOST_SETTING = settingNamed(String.raw`\b(?:host|server|data source)`);
 const KEY_SETTING = settingNamed(
-  'secret|token|authorization|cookie|(?:api|access|account|secret|private|license)[_.-]?key',
+  'secret|token|authorization|auth(?=")|cookie|(?:api|access|account|secret|private|license)[_.-]?key',
 );
 
 /** Drops the password of a connection string if it is for localhost or equals the user. */

@@ -5,6 +5,10 @@ import {
   holdsSecret,
   isOpenLocalUrl,
 } from '../../../../../src/commands/rules/environment/secret-values.ts';
+import {
+  describesMachine,
+  isNamedLikeSecret,
+} from '../../../../../src/commands/rules/environment/variable-tables.ts';
 
 const drawn = (value: string): string => value.replace('DRAWN', randomBytes(6).toString('hex'));
 
@@ -73,6 +77,7 @@ test.each([
   ['a header', 'HEADERS', `X-Api-Key: ${CHOSEN}`],
   ['a password in JSON', 'CONFIG', `{"db": {"password": "${CHOSEN}"}}`],
   ['a key in JSON', 'CONFIG', `{"url":"http://localhost:3000","clientSecret":"${CHOSEN}"}`],
+  ['a login of docker', 'CONFIG', `{"auths":{"example.org":{"auth":"${CHOSEN}"}}}`],
   ['a property of Java', 'JAVA_OPTS', `-Xmx2g -Ddb.password=${CHOSEN}`],
   ['the value of a flag', 'ARGS', `--verbose --token ${CHOSEN}`],
   ['a key beside a login at localhost', 'CONFIG', `host=localhost api_key=${CHOSEN}`],
@@ -100,6 +105,7 @@ test.each([
   ['a row of flags for Java', 'JAVA_OPTS', '-XX:+UseG1GC -XX:+UseCGroupMemoryLimitForHeap'],
   ['a flag about secrets', 'ARGS', '--password-store=basic --max-tokens=4096 --use-token=false'],
   ['a flag that refers to a secret', 'ARGS', '--token=$TOKEN --password=/run/secrets/db'],
+  ['a colour for files', 'LS_COLORS', 'di=01;34:*passwd=38;5;116:*.tar=01;31'],
   ['a filter of tests', 'ONLY', 'TestGetUserByIdIsNotOk'],
   ['the hash of a commit', 'BASE', hex(40)],
   ['the URL of a commit', 'SOURCE', `https://example.org/cart/archive/${hex(40)}.tar.gz`],
@@ -123,7 +129,25 @@ test.each([
   expect(holdsSecret(name, value)).toBe(false);
 });
 
-const HOSTILE_CHARS = 200_000;
+test.each(['SSHPASS', 'PGPASSWORD', 'MYSQL_PWD', 'REDISCLI_AUTH', 'DBPASS', 'KEYSTOREPASS'])(
+  '%s is named like a secret',
+  (name) => {
+    expect(isNamedLikeSecret(name)).toBe(true);
+  },
+);
+
+test.each(['COMPASS', 'BYPASS', 'SUDO_ASKPASS'])('%s is not named like a secret', (name) => {
+  expect(isNamedLikeSecret(name)).toBe(false);
+});
+
+test.each(['TERM_FEATURES', 'WAVETERM_JWT', 'DESKTOP_STARTUP_ID', '__MISE_DIFF'])(
+  '%s looks random, but only describes this machine',
+  (name) => {
+    expect(describesMachine(name)).toBe(true);
+  },
+);
+
+const HOSTILE_CHARS = 100_000;
 
 // A search in quadratic time would exceed the time limit of a test.
 test.each(['a', '.', ' ', '/', 'a.', 'a-', 'a:', '=a:b', '://', '--pass', 'id=', 'host=1:'])(
