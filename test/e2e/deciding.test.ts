@@ -139,6 +139,43 @@ describe('with several undecided files and variables', () => {
   });
 });
 
+describe('with an ignored folder `secrets`, and a key in another ignored folder', () => {
+  function withFolders() {
+    const project = shop(
+      { SHOP_DSN: DSN },
+      {
+        '.gitignore': 'secrets\nlocal\n',
+        'secrets/app.env': `SHOP_DSN=${DSN}\n`,
+        'local/server.key': drawn(),
+        'local/notes': 'plain',
+        Makefile: 'build:\n\t@find . -type f -path "./[ls]*"\n',
+      },
+    );
+    rmSync(join(project.cwd, '.env'));
+    return project;
+  }
+
+  it('a job that has to leave runs without them, and a notice names them', async () => {
+    expect(await withFolders().meshwork('run --on tower -- make build')).toMatchObject({
+      code: 0,
+      out: './local/notes\n',
+      said: expect.stringContaining('secrets send local/server.key secrets/ '),
+    });
+  });
+
+  it('`init` asks about them', async () => {
+    const { out, said } = await withFolders().meshwork('init');
+    expect(out + said).toMatch(/1 +local\/server\.key\n +2 +secrets\/\n/);
+  });
+
+  it('`secrets send --all` sends them', async () => {
+    const project = withFolders();
+    await project.meshwork('secrets send --all');
+    const { out } = await project.meshwork('run --on tower -- cat secrets/app.env');
+    expect(out).toBe(`SHOP_DSN=${DSN}\n`);
+  });
+});
+
 describe('a job that has to leave', () => {
   it.each([
     { words: 'run --on tower -- make build' },

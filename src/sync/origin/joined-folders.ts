@@ -18,7 +18,7 @@ const ownFolder = ({ parts }: Project): string => parts?.[0]?.folder ?? '';
 
 /** Makes a path that is relative to the root relative to the command's own folder. */
 export const fromOwnFolder = (project: Project, path: string): string =>
-  relative(ownFolder(project), path);
+  relative(ownFolder(project), path) + (path.endsWith('/') ? '/' : '');
 
 /**
  * The settings of the command's own folder, made relative to the root.

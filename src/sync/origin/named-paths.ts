@@ -100,9 +100,9 @@ export function redirectedPaths(
 }
 
 /**
- * Lists, for a notice, the secrets that are not sent because the user has not decided. One in an
- * ignored folder, such as `build/.env`, is listed only if the command names it, since most commands
- * do without.
+ * Lists, for a notice, the secrets that are not sent because the user has not decided. One about
+ * which nobody is asked, such as `build/.env`, is listed only if the command names it, since most
+ * commands do without.
  */
 export function withheldFrom(
   { undecided, withheldInside }: Pick<ProjectFacts, 'undecided' | 'withheldInside'>,

@@ -291,9 +291,15 @@ function outwardText(links: readonly string[], dependencies: Survey['dependencie
   return `${shown} ${verb} out of the project, and what is behind ${pronoun} would be missing there (${remedy})`;
 }
 
-export const undecidedFilesOf = ({ survey, project }: JobProject): UndecidedSecret[] =>
-  survey.undecided.map((path) => ({
+/** @param cannotStay such a command goes without the secrets in ignored folders */
+export function undecidedFilesOf(
+  { survey, project }: JobProject,
+  cannotStay: boolean,
+): UndecidedSecret[] {
+  const spared = new Set(cannotStay ? survey.undecidedInside : []);
+  return [...new Set(survey.undecided).difference(spared)].map((path) => ({
     name: fromOwnFolder(project, path),
     why: WHY_SECRET[survey.whySecret[path] ?? 'name'],
     choice: 'either',
   }));
+}

@@ -5,9 +5,11 @@ import { posix } from 'node:path';
 import { bytesOfText } from '../../util/index.ts';
 import { isDependencyFolder, identifyingLockfiles } from '../rules/dependency-recipes.ts';
 import { isPortableTarget } from '../rules/own-path.ts';
+import type { SecretKind } from '../../commands/rules/secrets/secret-contents.ts';
 import {
   type DecidedSecrets,
   classifySecret,
+  isNamedLikeKey,
   isOfAgentOrEditor,
   mayHoldLogin,
   originalsOf,
@@ -25,8 +27,8 @@ import { readByteText } from '../files/byte-files.ts';
 import type { Patterns } from '../patterns/ignore-matcher.ts';
 import { type PathClassifier, patternsOf } from './path-classifier.ts';
 import { AS_FILE, isTracked, type Scope } from './scope.ts';
-import { candidateAt, type SecretFinder } from './secret-finder.ts';
-import { excludedAs, type Listing, type Treatment } from './treatment.ts';
+import { type Candidate, candidateAt, type SecretFinder } from './secret-finder.ts';
+import { excludedAs, type Listing, type Treatment, type UndecidedSecret } from './treatment.ts';
 
 /**
  * Links to Python: a virtual environment's, which goes only to nodes with that Python, and those
@@ -169,7 +171,9 @@ export class SecretFilter {
 
     const file = candidateAt(scope, path, treatment);
     const why = this.#finder.whyOwnSecret(file);
-    if (why === null && !this.#finder.countsByFolder(file)) return treatment;
+    // Whoever has decided about a folder has meant such a file, too.
+    const isMeant = decision !== null && this.#finder.looksPrivate(file);
+    if (why === null && !isMeant && !this.#finder.countsByFolder(file)) return treatment;
     if (decision !== null || this.#consent.sends(path)) return this.#asDecided(path, treatment);
     if (this.#isCopyOfTracked(scope, path)) return treatment;
     if (isOfAgentOrEditor(path)) return excludedAs('secret');
@@ -177,7 +181,11 @@ export class SecretFilter {
     // Under a pattern such as `secrets/*`, git ignores each file and not the folder.
     const countsByFolder = why === null && treatment.ignoredRoot !== null;
     const isInIgnoredFolder = countsByFolder || this.#isInIgnoredFolder(path, treatment);
-    return excludedAs('secret', { whySecret: why ?? 'name', isInIgnoredFolder });
+    const whySecret = why ?? 'name';
+    const question = isInIgnoredFolder
+      ? questionInside(file, whySecret)
+      : { whySecret, askedAs: path };
+    return excludedAs('secret', { ...question, isInIgnoredFolder });
   }
 
   #asDecided(path: string, treatment: Treatment): Listing {
@@ -218,6 +226,20 @@ export class SecretFilter {
       if (isDependencyFolder(at) || identifyingLockfiles(at).length > 0) return true;
     return false;
   }
+}
+
+/**
+ * Of an ignored folder, the user is asked about a folder of secrets as a whole, and about keys. Tools
+ * put keys for their tests into dependencies and builds, so nobody is asked about those.
+ */
+function questionInside(
+  { path, folderOfSecrets, isAmongKeys, mayHoldKey }: Candidate,
+  whySecret: SecretKind,
+): Omit<UndecidedSecret, 'isInIgnoredFolder'> {
+  if (folderOfSecrets !== undefined) return { whySecret: 'name', askedAs: `${folderOfSecrets}/` };
+  const isKey = whySecret === 'private key' || isNamedLikeKey(path);
+  const isAsked = isAmongKeys === true || (isKey && mayHoldKey === true);
+  return { whySecret, askedAs: isAsked ? path : null };
 }
 
 /**

@@ -19,11 +19,14 @@ import { hashOf } from '../files/file-content.ts';
 import { isSameStamp, type Stamp } from './disk-facts.ts';
 import { type Scope, tracksBelow } from './scope.ts';
 import {
+  folderNamed,
   ignoresAllIn,
   isAmongOwnFiles,
   isClosedOnPurpose,
+  isDump,
   isDumpOrSettings,
-  isInFolderOfSecrets,
+  KEYS,
+  SECRETS,
 } from './secret-places.ts';
 import type { Treatment } from './treatment.ts';
 
@@ -48,7 +51,8 @@ export interface Candidate {
   readonly isSearched: boolean;
   /** It is searched at least for a private key. */
   readonly mayHoldKey?: boolean;
-  readonly isInFolderOfSecrets?: boolean;
+  readonly folderOfSecrets?: string | undefined;
+  readonly isAmongKeys?: boolean;
   /** If its mode counts: the tracked files, with whose modes that is compared. */
   readonly modeComparedWith?: readonly string[] | undefined;
 }
@@ -68,12 +72,14 @@ export function candidateAt(scope: Scope, path: string, { gitIgnoredRoot }: Trea
   const ignoredFolder = gitIgnoredRoot === path ? folderIgnoredByStar(scope, path) : gitIgnoredRoot;
   const mayHoldKey = ignoredFolder !== null && isAmongOwnFiles(scope, path, ignoredFolder);
   const modeCounts = (ignoredFolder === null || mayHoldKey) && isDumpOrSettings(path);
+  const isAmongKeys = folderNamed(KEYS, scope, path, gitIgnoredRoot) !== null;
   return {
     path,
     isIgnored: true,
-    isSearched: isSearched(path, ignoredFolder),
+    isSearched: isSearched(path, isAmongKeys ? null : ignoredFolder),
     mayHoldKey,
-    isInFolderOfSecrets: isInFolderOfSecrets(scope, path, gitIgnoredRoot),
+    folderOfSecrets: folderNamed(SECRETS, scope, path, gitIgnoredRoot) ?? undefined,
+    isAmongKeys,
     modeComparedWith: modeCounts ? scope.repository?.tracked.paths : undefined,
   };
 }
@@ -89,7 +95,7 @@ function folderIgnoredByStar(scope: Scope, path: string): string | null {
 export const mayBeSecret = (file: Candidate): boolean =>
   file.isSearched ||
   file.mayHoldKey === true ||
-  file.isInFolderOfSecrets === true ||
+  file.folderOfSecrets !== undefined ||
   file.modeComparedWith !== undefined ||
   [file.path, ...originalsOf(file.path)].some((path) => classifySecret(path, true) !== 'plain');
 
@@ -121,7 +127,7 @@ export class SecretFinder {
 
   /** Tests make such folders for themselves, and need them on any node. */
   countsByFolder(file: Candidate, readFrom = file.path): boolean {
-    return file.isInFolderOfSecrets === true && !this.#isWrittenByJob(readFrom);
+    return file.folderOfSecrets !== undefined && !this.#isWrittenByJob(readFrom);
   }
 
   /** The same, without regard to the name of its folder. */
@@ -129,15 +135,24 @@ export class SecretFinder {
     const secrecy = classifySecret(file.path, file.isIgnored);
     if (secrecy === 'secret') return 'name';
     if (secrecy === 'content') return this.#checkSuspect(file.path, readFrom);
-    return this.#search(file, readFrom) ?? this.#checkMode(file, readFrom);
+
+    // Settings can be told by what they hold, but the rows of a dump can't.
+    const isClosed = this.#isClosed(file, readFrom);
+    const found = this.#search(isClosed ? { ...file, isSearched: true } : file, readFrom);
+    if (found !== null || !isClosed || !isDump(file.path)) return found;
+    return this.#isWrittenByJob(readFrom) ? null : 'private mode';
   }
 
-  #checkMode({ modeComparedWith }: Candidate, readFrom: string): SecretKind | null {
-    if (modeComparedWith === undefined) return null;
+  /** Whether the file is kept as a secret would be, although it may show none. */
+  looksPrivate(file: Candidate): boolean {
+    const isKeptApart = file.isAmongKeys === true || this.#isClosed(file, file.path);
+    return isKeptApart && !this.#isWrittenByJob(file.path);
+  }
+
+  #isClosed({ modeComparedWith }: Candidate, readFrom: string): boolean {
+    if (modeComparedWith === undefined) return false;
     const stat = lstatOrNull(`${this.#root}/${readFrom}`);
-    if (stat?.isFile() !== true || !isClosedOnPurpose(stat.mode, this.#root, modeComparedWith))
-      return null;
-    return this.#isWrittenByJob(readFrom) ? null : 'private mode';
+    return stat?.isFile() === true && isClosedOnPurpose(stat.mode, this.#root, modeComparedWith);
   }
 
   #isWrittenByJob(path: string): boolean {

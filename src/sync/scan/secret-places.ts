@@ -18,7 +18,10 @@ const READABLE_BY_OTHERS = 0o044;
 
 const MADE_BY_TOOLS = wordSet('dist out lib bin obj target gen generated coverage cache vendor');
 const BUILD_TREE = /^(?:_|cmake-)?build(?:dir$|[._-]|$)/;
-const FOLDER_OF_SECRETS = /^\.?(?:secrets|keys)$/i;
+/** All in such a folder is a secret. */
+export const SECRETS = /^\.?secrets$/i;
+/** Such a folder may as well hold public keys or samples, so its files are searched. */
+export const KEYS = /^\.?keys$/i;
 const CODE = /\.(?:[cm]?[jt]sx?|map|go|pyi?|r[bs]|[ch](?:pp|c)?|java|kt|cs|php|swift|dart)$/;
 const DUMP = /\.(?:sql|dump|pgdump|dmp)(?:\.(?:gz|bz2|xz|zst|zip))?$/i;
 /** Tools write all sorts of records as JSON, so there the name has to tell. */
@@ -45,29 +48,35 @@ function isFilledByTools(folder: string): boolean {
 }
 
 /**
- * Whether an ignored file lies in an ignored folder such as `secrets`. Further down, generated code
- * may have a package of that name.
+ * The ignored folder with such a name in which an ignored file lies, or null. Further down,
+ * generated code may have a package of that name.
  * @param ignoredRoot the topmost ignored folder above the file, or the file itself
  */
-export function isInFolderOfSecrets(scope: Scope, path: string, ignoredRoot: string): boolean {
-  if (scope.listsDependencies) return false;
-  if (ignoredRoot !== path && holdsSecrets(ignoredRoot)) return true;
+export function folderNamed(
+  name: RegExp,
+  scope: Scope,
+  path: string,
+  ignoredRoot: string,
+): string | null {
+  if (scope.listsDependencies) return null;
+  const hasName = (folder: string): boolean => name.test(nameOf(folder));
+  if (ignoredRoot !== path && hasName(ignoredRoot)) return ignoredRoot;
 
   // A pattern such as `secrets/*` lets git track a placeholder in the folder.
   const parent = folderOf(ignoredRoot);
-  if (holdsSecrets(parent) && ignoresAllIn(scope, parent)) return true;
+  if (hasName(parent) && ignoresAllIn(scope, parent)) return parent;
 
-  if (ignoredRoot === path || !holdsSecrets(folderOf(path)) || CODE.test(path)) return false;
-  return isAmongOwnFiles(scope, path, ignoredRoot);
+  if (ignoredRoot === path || !hasName(folderOf(path)) || CODE.test(path)) return null;
+  return isAmongOwnFiles(scope, path, ignoredRoot) ? folderOf(path) : null;
 }
-
-const holdsSecrets = (folder: string): boolean => FOLDER_OF_SECRETS.test(nameOf(folder));
 
 export const ignoresAllIn = (scope: Scope, folder: string): boolean =>
   scope.gitignore?.match(childPath(folder, ANY_NAME), AS_FILE) === true;
 
-/** Only these count by their mode, since every `mkstemp` makes a file that others can't read. */
-export const isDumpOrSettings = (path: string): boolean => DUMP.test(path) || SETTINGS.test(path);
+export const isDump = (path: string): boolean => DUMP.test(path);
+
+/** Only the mode of these is looked at, since every `mkstemp` makes a file that others can't read. */
+export const isDumpOrSettings = (path: string): boolean => isDump(path) || SETTINGS.test(path);
 
 /** Whether others can't read a file of this mode, although they can read tracked files. */
 export function isClosedOnPurpose(mode: number, root: string, tracked: readonly string[]): boolean {

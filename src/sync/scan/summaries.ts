@@ -217,16 +217,22 @@ function factsOfRemarks(remarks: RemarkList): Omit<Summary['facts'], 'notices' |
   const secrets = remarks.flatMap(([path, remark]) =>
     typeof remark !== 'string' && 'whySecret' in remark ? { path, ...remark } : [],
   );
-  const undecided = secrets.filter((one) => !one.isInIgnoredFolder).map(({ path }) => path);
-  const inside = secrets.filter((one) => one.isInIgnoredFolder).map(({ path }) => path);
+  const asked = new Map(
+    secrets.flatMap((one) => (one.askedAs === null ? [] : [[one.askedAs, one]])),
+  );
+  const undecided = [...asked.keys()];
+  const unasked = secrets.filter(({ askedAs }) => askedAs === null).map(({ path }) => path);
   const dependencies = pathsWith(remarks, ['dependency']);
   const linksToStore = pathsWith(remarks, ['link to store']);
   return {
     withheld: [...pathsWith(remarks, ['skipped secret']), ...undecided].toSorted().map(shown),
     undecided: undecided.map(shown),
+    undecidedInside: undecided.filter((path) => asked.get(path)?.isInIgnoredFolder).map(shown),
     sentSecrets: pathsWith(remarks, ['sent secret']),
-    withheldInside: inside.slice(0, WITHHELD_INSIDE_MAX),
-    whySecret: Object.fromEntries(secrets.map(({ path, whySecret }) => [shown(path), whySecret])),
+    withheldInside: unasked.slice(0, WITHHELD_INSIDE_MAX),
+    whySecret: Object.fromEntries(
+      [...asked].map(([path, { whySecret }]) => [shown(path), whySecret]),
+    ),
     tracked: pathsWith(remarks, ['tracked secret']).map(shown),
     outward: leadingOut.slice(0, OUTWARD_MAX).map(([path]) => shownPath(path)),
     dependencies: dependencies.map(textOfBytes),

@@ -6,7 +6,9 @@ import type { Scope } from './scope.ts';
 
 export interface UndecidedSecret {
   readonly whySecret: SecretKind;
-  /** It is withheld, and nobody is asked about it. */
+  /** What the user is asked about: the file, or its folder with a slash. Null if nobody is asked. */
+  readonly askedAs: string | null;
+  /** A command that must leave runs without it. */
   readonly isInIgnoredFolder: boolean;
 }
 

@@ -59,15 +59,17 @@ export interface ProjectFacts {
    * keeps jobs here.
    */
   readonly withheld: readonly string[];
+  /** A folder of secrets is listed as a whole, with a slash at its end. */
   readonly undecided: readonly string[];
+  /** Those of `undecided` that lie in ignored folders. A command that must leave runs without them. */
+  readonly undecidedInside: readonly string[];
   /** The untracked secrets that are sent, as bytes. */
   readonly sentSecrets: readonly string[];
   /**
-   * Secrets in ignored folders that travel without them. Nobody is asked about these. Paths are
-   * bytes.
+   * The other secrets in ignored folders, about which nobody is asked. Paths are bytes.
    */
   readonly withheldInside: readonly string[];
-  /** Why each of `undecided` and `withheldInside` counts, by its path as `undecided` spells it. */
+  /** Why each of `undecided` counts. */
   readonly whySecret: Readonly<Record<string, SecretKind>>;
   /**
    * Tracked files with a `send` or `skip` decision, for messages. Git's copy of them travels with

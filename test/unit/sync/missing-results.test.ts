@@ -22,18 +22,18 @@ describe('a secret that a command makes', () => {
     expect(p.text('dev.key')).toContain('new');
   });
 
-  it('what a job has made in an ignored folder `keys` is renewed, and reaches another node', async () => {
-    const p = await nodes.project({ '.gitignore': 'keys\n' });
-    await p.play('n1', 'mkdir keys; echo old > keys/jwks.json');
-    expect(await p.play('n1', 'echo new > keys/jwks.json')).toMatchObject({ success: true });
-    expect(await p.play('n2', 'grep -q new keys/jwks.json')).toMatchObject({ success: true });
+  it('what a job has made in an ignored folder `secrets` is renewed, and reaches another node', async () => {
+    const p = await nodes.project({ '.gitignore': 'secrets\n' });
+    await p.play('n1', 'mkdir secrets; echo old > secrets/jwks.json');
+    expect(await p.play('n1', 'echo new > secrets/jwks.json')).toMatchObject({ success: true });
+    expect(await p.play('n2', 'grep -q new secrets/jwks.json')).toMatchObject({ success: true });
   });
 
   it('what the user writes over such a file stays here', async () => {
-    const p = await nodes.project({ '.gitignore': 'keys\n' });
-    await p.play('n1', 'mkdir keys; echo old > keys/jwks.json');
-    await p.here.only('echo own > keys/jwks.json');
-    expect(await p.play('n2', 'test ! -e keys/jwks.json')).toMatchObject({ success: true });
+    const p = await nodes.project({ '.gitignore': 'secrets\n' });
+    await p.play('n1', 'mkdir secrets; echo old > secrets/jwks.json');
+    await p.here.only('echo own > secrets/jwks.json');
+    expect(await p.play('n2', 'test ! -e secrets/jwks.json')).toMatchObject({ success: true });
   });
 
   it('a script that renews a key leaves the one here, fails, and names --out', async () => {

@@ -55,6 +55,11 @@ const EDITORS_MARKS =
 
 export const isTestData = (path: string): boolean => FIXTURES.test(path);
 
+export function isNamedLikeKey(path: string): boolean {
+  const name = nameOf(path).toLowerCase();
+  return KEY_FILE.test(name) || SSH_KEY.test(name);
+}
+
 type Secrecy =
   | 'secret'
   /** The name does not tell, so the file has to be read: see `secretInFile`. */

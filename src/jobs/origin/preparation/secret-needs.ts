@@ -24,8 +24,8 @@ export async function whySecretsKeepHere(
   const scanned = projects.scannedFor(job);
   if (scanned === null) return null;
 
-  const files = undecidedFilesOf(scanned);
   const cannotStay = routing.isPlacedByUser || !canRunHere(command);
+  const files = undecidedFilesOf(scanned, cannotStay);
   const hasToLeave = cannotStay && !mayGoWithout(command);
   const ofSkipped = hasToLeave ? await environments.ofSkippedFiles(command, roots) : [];
   const named = cannotStay ? await urlsNamedBy(command) : [];

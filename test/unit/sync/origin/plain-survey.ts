@@ -23,6 +23,7 @@ export const SURVEY: Survey = {
   withheld: [],
   undecided: [],
   sentSecrets: [],
+  undecidedInside: [],
   withheldInside: [],
   whySecret: {},
   tracked: [],
