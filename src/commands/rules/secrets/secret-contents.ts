@@ -66,10 +66,11 @@ function hasRandomSetting(text: string): boolean {
   for (const { groups = {} } of text.matchAll(SETTING)) {
     const { name = '', quote = '', value = '' } = groups;
     const isCode = quote === '' && /[([]/.test(value);
-    if (isCode || !namesSecret(name)) continue;
+    // The value is judged first, since that is quicker for the many numbers in a file of results.
+    if (isCode || !looksRandom(value)) continue;
 
     const isLookupKey = NAME_OF_LOOKUP_KEY.test(name) && PHRASE.test(value);
-    if (!isLookupKey && looksRandom(value)) return true;
+    if (!isLookupKey && namesSecret(name)) return true;
   }
   return false;
 }
