@@ -85,6 +85,8 @@ export interface PlacementRequest {
   readonly needsSnapshot?: true;
   /** What keeps the job here in automatic routing. Absent: nothing. */
   readonly reasonToStay?: ReasonToStay;
+  /** For its secret variables, the job may go only to these nodes, which have a standing answer. */
+  readonly onlyAnswered?: { readonly nodes: readonly NodeId[]; readonly reason: ReasonToStay };
 }
 
 /**

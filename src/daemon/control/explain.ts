@@ -94,8 +94,8 @@ export class ExplainService {
 
   /** Null unless the job is refused, and a decision on secrets would let some node take it. */
   awaitedSecrets(submission: Submission): AwaitedSecrets | null {
-    const { reasonToStay, workspace } = submission.placement;
-    const question = reasonToStay?.question ?? workspace?.question;
+    const { reasonToStay, workspace, onlyAnswered } = submission.placement;
+    const question = reasonToStay?.question ?? workspace?.question ?? onlyAnswered?.reason.question;
     if (question === undefined) return null;
 
     const placement = this.#decide(submission, new Map());

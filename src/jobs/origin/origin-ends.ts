@@ -352,7 +352,7 @@ export class OriginEnds {
     return this.#singleNotices.takeDue(job, spec, build, [olderPrograms.notice], nowMs());
   }
 
-  /** Tells each session once that commands stay here for want of a lockfile, or of an upgrade. */
+  /** Tells each session once that commands stay here for want of a lockfile, an answer or an upgrade. */
   #adviceToLeave({ job, spec }: ActiveJob, result: JobResult, project: string): string[] {
     if (result.kind !== 'ended') return [];
     const session = { submitter: spec.submitter };
@@ -362,7 +362,13 @@ export class OriginEnds {
         : this.#singleNotices.takeDue(job, session, scope, [`ran here: ${advice}`], nowMs());
 
     const inAnyProject = '';
-    return [...once(project, result.lockAdvice), ...once(inAnyProject, result.upgradeAdvice)];
+    const ofVariables =
+      result.keptHereBy?.kind === 'secret variable' ? result.keptHereBy : undefined;
+    return [
+      ...once(project, result.lockAdvice),
+      ...once(project, ofVariables?.text),
+      ...once(inAnyProject, result.upgradeAdvice),
+    ];
   }
 
   /** Results beyond the number of the group's commands are ignored. */

@@ -1,22 +1,26 @@
 import { readdirSync } from 'node:fs';
 import { relative } from 'node:path';
 import { type JobId, MeshError, type NodeId, RecentMap } from '../../util/index.ts';
-import { hasUrlWithPassword } from '../../commands/rules/environment/secret-values.ts';
 import { isLocaleVariable, missingLocales } from '../../commands/rules/environment/locales.ts';
 import {
   type PassedOn,
   type Submitter,
   filterEnv,
+  isSentIn,
   variablesThere,
 } from '../../commands/rules/environment/sent-variables.ts';
 import {
-  asSecrets,
+  answerDecides,
+  countsOnlyIfNamed,
   type UndecidedVariable,
   undecidedVariables,
   wordFor,
 } from '../../commands/rules/environment/undecided-variables.ts';
-import { isAgentCredential } from '../../commands/rules/environment/variable-tables.ts';
-import { noticesOf, withheldNames } from '../../commands/rules/environment/variable-notices.ts';
+import {
+  noticesOf,
+  type Unanswered,
+  withheldNames,
+} from '../../commands/rules/environment/variable-notices.ts';
 import type { SecretDecision } from '../../commands/rules/secrets/secret-files.ts';
 import type { UndecidedSecret } from '../../commands/rules/secrets/undecided-secrets.ts';
 import type { AttemptSpec, ClientEnvironment, JobSpec } from '../../protocol/jobs/job-spec.ts';
@@ -33,14 +37,15 @@ import { nowMs } from '../../platform/machine-loop.ts';
 import type { ThisNode } from '../../mesh/index.ts';
 import {
   CurrentSources,
+  inheritingAmong,
   mayBeInProject,
   type Mention,
   namesInProject,
   SKIPPED_FOR_PROGRAMS,
   SKIPPED_FOR_TEXTS,
+  UNREAD_BY_BUILDS,
   VariableMentions,
 } from './watchers/variable-mentions.ts';
-import { isReadBy, isReadByTool, type VariableUse, variableUseOf } from './variable-use.ts';
 import { textOf } from '../rules/history/command-key.ts';
 
 /**
@@ -57,7 +62,7 @@ const ANY_SUCCESSFUL_JOB = '';
 
 export interface EnvironmentFilterOptions extends ThisNode {
   readonly projects: Pick<ProjectService, 'placeOf'>;
-  readonly secrets: Pick<SecretDecisions, 'variablesOf' | 'skippingAround'>;
+  readonly secrets: Pick<SecretDecisions, 'variablesOf' | 'skippingAround' | 'answerFor'>;
 }
 
 interface SubmittedJob {
@@ -68,12 +73,16 @@ interface SubmittedJob {
   readonly shownCwd?: string | null;
   readonly prepared?: {
     readonly isCheckOrBuild?: boolean;
-    readonly variableUse?: VariableUse;
+    readonly mustLeave?: boolean;
   } | null;
 }
 
-/** The kinds of undecided variables for which a job stays on this machine. */
-export type VariableNeeds = readonly UndecidedVariable['kind'][];
+/** Another member of the mesh, with its standing answer about secret variables. */
+interface Answered {
+  readonly id: NodeId;
+  readonly name: string;
+  readonly answer: SecretDecision | undefined;
+}
 
 interface SharedSearch {
   untilMs: number;
@@ -88,7 +97,9 @@ export type SentVariables = Pick<
 
 export interface SentEnvironment {
   readonly names: readonly string[];
-  /** The undecided secrets. A failure that prints one of them may be due to its lack. */
+  /** Those of them that go only because a decision or a standing answer says so. */
+  readonly secretNames: readonly string[];
+  /** The secrets that the project has not decided about, and that are not sent. A failure that prints one of them may be due to its lack. */
   readonly withheld?: () => readonly string[];
   /**
    * Notices about withheld variables. They name those that the command, its output or its project
@@ -186,21 +197,30 @@ export class EnvironmentFilter {
 
     const shownRoot = shownCwd === null ? null : rootAbove(shownCwd, folder);
     const { login_names: loginThere = [], locales = [] } = this.#logins.get(node) ?? {};
-    const submitter = {
-      ...this.#submitterOf(spec, environment, [root, shownRoot ?? root], decisions),
-      loginThere,
-      isOtherPlatform: !this.#options.hasThisPlatform(node),
-    };
-    const filtered = filterEnv(submitter);
+    const submitter = this.#submitterOf(spec, environment, [root, shownRoot ?? root], decisions);
+    const undecided = undecidedVariables(submitter);
+    const answer = this.#answerFor(node);
+    const answered = withAnswer(submitter, undecided, answer);
+    const isOtherPlatform = !this.#options.hasThisPlatform(node);
+    const filtered = filterEnv({ ...answered, loginThere, isOtherPlatform });
 
+    const withheld = undecided.filter((one) => isSecret(one) && !isSentIn(filtered, one.name));
+    const toAnswer = withheld.filter(({ answers }) => answers.length > 0).map(nameOf);
+    const unanswered =
+      answer === undefined && node !== self() && toAnswer.length > 0
+        ? { node: this.#options.nameIfKnown(node) || node, names: toAnswer }
+        : null;
+    const names = Object.keys({
+      ...filtered.everywhere,
+      ...filtered.inProject,
+      ...filtered.ifFound,
+    });
     const namedLocales = (spec.named_env ?? []).filter(isLocaleVariable);
     return {
-      ...this.#watchForWithheldNames(submitted, root, filtered),
-      names: Object.keys({ ...filtered.everywhere, ...filtered.inProject, ...filtered.ifFound }),
-      withheld: () =>
-        undecidedVariables(submitter)
-          .filter(({ kind }) => kind === 'secret')
-          .map(nameOf),
+      ...this.#watchForWithheldNames(submitted, root, filtered, unanswered),
+      names,
+      secretNames: names.filter((name) => answered.decisions[name] === 'send'),
+      withheld: () => withheld.map(nameOf),
       missingLocales: missingLocales(filtered.everywhere, locales, namedLocales),
       withoutProjectPaths: variablesThere({ ...filtered, inProject: {} }, null).env,
       at: (cwd) => ({
@@ -210,54 +230,43 @@ export class EnvironmentFilter {
     };
   }
 
+  /** The members that may run jobs. While the answers can't be read, none has one. */
+  answers(): Answered[] {
+    const { mesh, self, nameIfKnown } = this.#options;
+    return [...mesh().trust.members.values()]
+      .filter(({ node, roles }) => node !== self() && roles.includes('run'))
+      .map(({ node, name }) => ({
+        id: node,
+        name: nameIfKnown(node) || (name ?? node),
+        answer: this.#answerFor(node),
+      }));
+  }
+
   /**
-   * The variables that a job may use, that would be missing on another node, and about which the
-   * user has not decided.
+   * The variables that another node would lack, and about which the job's project has no decision.
    * @param roots the folders that are sent, the job's own first
    */
-  async inUse(
-    submitted: SubmittedJob,
-    roots: readonly string[],
-    kinds: VariableNeeds,
-    use: VariableUse,
-  ): Promise<UndecidedSecret[]> {
-    const submitter = await this.#submitterIn(roots, submitted.spec, submitted.environment ?? {});
-    const { inUse, wasSearched } = await this.#undecidedInUse(
-      submitted,
-      roots,
-      submitter,
-      kinds,
-      use,
-    );
-    const secrets = asSecrets(inUse, submitter);
-    if (wasSearched) return secrets;
-    return secrets.map((one) => ({ ...one, why: `${one.why}; the search of the sources failed` }));
-  }
-
-  /** The undecided variables that a skipped file sets, whether or not the job names them. */
-  async ofSkippedFiles(
+  async undecidedFor(
     { spec, environment }: SubmittedJob,
     roots: readonly string[],
-  ): Promise<UndecidedSecret[]> {
-    const submitter = await this.#submitterIn(roots, spec, environment ?? {});
-    if (!submitter.ofSkippedFiles?.length) return [];
-    const ofSkipped = undecidedVariables(submitter).filter(
-      ({ name, why }) => why === 'skipped file' && !isAgentCredential(name, submitter.variables),
-    );
-    return asSecrets(ofSkipped, submitter);
+  ): Promise<UndecidedVariable[]> {
+    return undecidedVariables(await this.#submitterIn(roots, spec, environment ?? {}));
   }
 
-  async undecidedAmong(
-    { spec, environment }: SubmittedJob,
+  /** Leaves out the variables that count only if they are named, unless the job or a source does. */
+  async withoutUnnamed(
+    { job, spec }: SubmittedJob,
     roots: readonly string[],
-    names: readonly string[],
-  ): Promise<UndecidedSecret[]> {
-    const submitter = await this.#submitterIn(roots, spec, environment ?? {});
-    const asked = new Set(names);
-    const named = undecidedVariables(submitter).filter(
-      ({ name, kind }) => asked.has(name) && kind !== 'setting',
-    );
-    return asSecrets(named, submitter);
+    undecided: readonly UndecidedVariable[],
+  ): Promise<readonly UndecidedVariable[]> {
+    const names = undecided.filter(countsOnlyIfNamed).map(nameOf);
+    if (names.length === 0) return undecided;
+
+    // An edit may add a name at any time, so only the items of a batch share a search.
+    const subject = ['undecided', spec.batch ?? job, roots[0] ?? '', ...names];
+    const found = await this.#sharedSearch(subject, () => this.#inheritedIn(roots, names));
+    const inLine = mentionsIn(spec.command, names);
+    return undecided.filter((one) => inLine.has(one.name) || countsWith(found, one));
   }
 
   /** The variables that would need a decision once these files below the root are skipped. */
@@ -277,54 +286,11 @@ export class EnvironmentFilter {
       }));
   }
 
-  /** The undecided variables that a job may use: all of them if its sources can't be searched. */
-  async #undecidedInUse(
-    { job, spec }: SubmittedJob,
-    roots: readonly string[],
-    submitter: Submitter,
-    kinds: VariableNeeds,
-    use: VariableUse,
-  ): Promise<{ readonly inUse: readonly UndecidedVariable[]; readonly wasSearched: boolean }> {
-    const all = undecidedVariables(submitter);
-    const undecided = all.filter(({ kind }) => kinds.includes(kind));
-    if (undecided.every(countsUnnamed)) return { inUse: undecided, wasSearched: true };
-
-    const isUrl = (name: string): boolean => hasUrlWithPassword(submitter.variables[name] ?? '');
-    // Libraries for settings, such as pydantic, fill a field `database_url` from DATABASE_URL.
-    const spellingsOf = (name: string): string[] =>
-      isUrl(name) ? [...new Set([name, name.toLowerCase()])] : [name];
-
-    // An edit may add a name at any time, so only the items of a batch share a search.
-    const subject = ['undecided', spec.batch ?? job, roots[0] ?? ''];
-    const search = (names: readonly string[]): SharedSearch['found'] =>
-      this.#sharedSearch([...subject, ...names], () => this.#namesIn(roots, names));
-
-    // All kinds are searched, since a search for other names would have to read all sources again.
-    const searched = all.map(nameOf).flatMap(spellingsOf);
-    const found = await search(searched);
-    if (found === null) return { inUse: undecided, wasSearched: false };
-
-    const mentions = mentionsIn(spec.command, searched);
-    const foundByName = Map.groupBy(found, nameOf);
-    const isUsed = async (variable: UndecidedVariable): Promise<boolean> => {
-      const { name, kind } = variable;
-      if (countsUnnamed(variable) || mentions.has(name)) return true;
-      if (isUrl(name) && (await isReadByTool(name, roots[0] ?? spec.cwd, use, search))) return true;
-
-      // Without a path or a URL, a program may take a default, and its tests may pass on other data.
-      const areSkipsCounted = use.areSkipsCounted && kind === 'secret' && !isUrl(name);
-      const own = spellingsOf(name).flatMap((one) => foundByName.get(one) ?? []);
-      return isReadBy({ ...use, areSkipsCounted }, own, search);
-    };
-    const areUsed = await Promise.all(undecided.map(isUsed));
-    const inUse = undecided.filter((_, at) => areUsed[at]);
-    return { inUse, wasSearched: true };
-  }
-
   /**
-   * What the user is asked to decide in a project: all secrets, and the settings that a source names.
+   * What the user is asked to decide in a project: the variables that would keep a build here.
    * @param spec its `env` has the variables of `--env`, which need no decision
    * @param toSkip files below the root that count as skipped, besides those that are
+   * @param node only its standing answer counts, and not those of all members
    * @throws MeshError `bad_config`
    */
   async undecidedIn(
@@ -332,6 +298,7 @@ export class EnvironmentFilter {
     spec: Pick<JobSpec, 'cwd' | 'env'>,
     environment: ClientEnvironment,
     toSkip: readonly string[] = [],
+    node?: NodeId,
   ): Promise<UndecidedVariable[]> {
     const folder = await realPathOf(spec.cwd);
     const decisions = Object.fromEntries(toSkip.map((path) => [path, 'skip'] as const));
@@ -344,21 +311,34 @@ export class EnvironmentFilter {
       ofSkippedFiles: await variablesOfSkippedFiles(projects, folder, environment),
     });
 
-    const hasSettings = all.some(({ kind }) => kind === 'setting');
-    const unnamed = new Set(hasSettings ? await this.unnamedIn([root], all.map(nameOf)) : []);
-    return all.filter(({ name, kind }) => kind !== 'setting' || !unnamed.has(name));
+    const members = this.answers().filter(({ id }) => node === undefined || id === node);
+    const isAnswered = (variable: UndecidedVariable): boolean =>
+      members.length > 0 && members.every(({ answer }) => answerDecides(answer, variable));
+    const names = all.filter(countsOnlyIfNamed).map(nameOf);
+    const found = names.length === 0 ? [] : await this.#inheritedIn([root], names);
+    return all.filter((one) => !isAnswered(one) && countsWith(found, one));
   }
 
-  /** Those of the variables that no source names: none if the sources can't be searched. */
+  /** Those of the texts that no source of a build has: none if the sources can't be searched. */
   async unnamedIn(roots: readonly string[], names: readonly string[]): Promise<string[]> {
-    const found = await this.#namesIn(roots, names);
+    const found = await this.#namesIn(roots, names, UNREAD_BY_BUILDS);
     return found === null ? [] : [...new Set(names).difference(new Set(found.map(nameOf)))];
   }
 
-  async #namesIn(roots: readonly string[], names: readonly string[]): SharedSearch['found'] {
-    const searchPath = this.#options.login.env['PATH'];
+  /** Any source may be read by a command, so none is passed over. */
+  async #inheritedIn(roots: readonly string[], names: readonly string[]): SharedSearch['found'] {
+    const found = await this.#namesIn(roots, names, []);
+    return found && inheritingAmong(found);
+  }
+
+  async #namesIn(
+    roots: readonly string[],
+    names: readonly string[],
+    skipped: readonly string[],
+  ): SharedSearch['found'] {
+    const searchPath = this.#options.login.env['PATH'] ?? '';
     const ofRoots = await Promise.all(
-      roots.map((folder) => this.#currentSources.namesIn(folder, names, searchPath)),
+      roots.map((folder) => this.#currentSources.namesIn(folder, names, searchPath, skipped)),
     );
     return ofRoots.every((found) => found !== null) ? ofRoots.flat() : null;
   }
@@ -367,6 +347,7 @@ export class EnvironmentFilter {
     submitted: SubmittedJob,
     root: string,
     filtered: PassedOn,
+    unanswered: Unanswered | null,
   ): Pick<SentEnvironment, 'notices' | 'onOutput' | 'searchProject'> {
     const { job, spec } = submitted;
     const { command, batch } = spec;
@@ -376,27 +357,24 @@ export class EnvironmentFilter {
 
     return {
       notices: ({ hasFailed }) => {
-        const { notices, aboutSecrets, aboutSkipped, onFailure } = noticesOf(
-          filtered,
-          mentions.has,
-        );
-        if (hasFailed) return [...notices, ...onFailure];
-
+        const told = noticesOf(filtered, mentions.has, unanswered);
+        const { notices, aboutSecrets, aboutSkipped, onFailure } = told;
         const due = this.#recurringNotices.takeDue(job, spec, root, notices, nowMs());
-        const repeated = submitted.prepared?.isCheckOrBuild === true ? aboutSecrets : [];
-        return notices.filter((notice) => [...due, ...repeated, aboutSkipped].includes(notice));
+        // A linter goes without the secrets unasked, and is not told so each time.
+        const { isCheckOrBuild = false, mustLeave = false } = submitted.prepared ?? {};
+        const mayMissSecrets =
+          (isCheckOrBuild && mustLeave) || (hasFailed && filtered.secrets.some(mentions.has));
+
+        const isShown = (notice: string): boolean =>
+          notice === aboutSecrets ? mayMissSecrets : hasFailed || notice === aboutSkipped;
+        const shown = notices.filter((notice) => due.includes(notice) || isShown(notice));
+        return hasFailed ? [...shown, ...onFailure] : shown;
       },
       onOutput: (bytes) => mentions.read(bytes),
       searchProject: async (hasFailed) => {
-        const use = submitted.prepared?.variableUse ?? variableUseOf([], false);
-        if (filtered.secrets.length + filtered.withPasswords.length > 0) {
-          const submitter = await this.#submitterIn([root], spec, submitted.environment ?? {});
-          const kinds = ['bundle', 'secret'] as const;
-          const { inUse } = await this.#undecidedInUse(submitted, [root], submitter, kinds, use);
-          mentions.read(Buffer.from(`\n${inUse.map(nameOf).join('\n')}`));
-        }
-
-        const names = withheldNames(filtered, hasFailed).filter((name) => !mentions.has(name));
+        const names = withheldNames(filtered, hasFailed).filter(
+          (name) => !mentions.has(name) && !unanswered?.names.includes(name),
+        );
         if (names.length === 0) return;
 
         // All successful commands share a search. A failed one shares it only within its batch.
@@ -404,10 +382,8 @@ export class EnvironmentFilter {
         const found = await this.#sharedSearch([sharedBy, root, ...names], (searchPath) =>
           namesInProject(root, names, searchPath),
         );
-        // After a failure, any mention may be a clue.
-        for (const [name, own] of Map.groupBy(found ?? [], nameOf))
-          if (hasFailed || (await isReadBy(use, own, async () => [])))
-            mentions.read(Buffer.from(`\n${name}\n`));
+        const inheriting = await inheritingAmong(found ?? []);
+        mentions.read(Buffer.from(`\n${inheriting.map(nameOf).join('\n')}\n`));
       },
     };
   }
@@ -420,10 +396,13 @@ export class EnvironmentFilter {
     const root = this.#options.projects.placeOf(job)?.root ?? spec.cwd;
     const decisions = this.#decisionsOf(root);
     if (environment === null || decisions instanceof MeshError) return spec.env;
-    return filterEnv({
-      ...this.#submitterOf(spec, environment, [root], decisions),
-      loginThere: Object.keys(this.#options.login.env),
-    }).everywhere;
+
+    const submitter = this.#submitterOf(spec, environment, [root], decisions);
+    const sends = this.answers().some(({ answer }) => answer === 'send');
+    const answered = sends
+      ? withAnswer(submitter, undecidedVariables(submitter), 'send')
+      : submitter;
+    return filterEnv({ ...answered, loginThere: Object.keys(this.#options.login.env) }).everywhere;
   }
 
   /** False only if a recent search has shown that no source of the project has this text. */
@@ -510,6 +489,19 @@ export class EnvironmentFilter {
     };
   }
 
+  /** A damaged file counts as no answer, which sends nothing and keeps commands here. */
+  #answerFor(node: NodeId): SecretDecision | undefined {
+    try {
+      return this.#options.secrets.answerFor(node);
+    } catch (error) {
+      if (!(error instanceof MeshError)) throw error;
+      this.#options.log.warn('the answers about secret variables cannot be read', {
+        error: error.message,
+      });
+      return undefined;
+    }
+  }
+
   #decisionsOf(root: string, node?: NodeId): Readonly<Record<string, SecretDecision>> | MeshError {
     try {
       return this.#options.secrets.variablesOf(root, node);
@@ -521,8 +513,22 @@ export class EnvironmentFilter {
 }
 
 const nameOf = ({ name }: UndecidedVariable | Mention): string => name;
-const countsUnnamed = ({ kind }: UndecidedVariable): boolean =>
-  kind === 'bundle' || kind === 'skipped file';
+/** @param found null if the sources could not be searched */
+const countsWith = (found: readonly Mention[] | null, variable: UndecidedVariable): boolean =>
+  !countsOnlyIfNamed(variable) || (found?.some(({ name }) => name === variable.name) ?? true);
+const isSecret = ({ kind }: UndecidedVariable): boolean => kind !== 'setting';
+
+/** The submitter's decisions, with those that follow from a standing answer. */
+function withAnswer(
+  submitter: Submitter,
+  undecided: readonly UndecidedVariable[],
+  answer: SecretDecision | undefined,
+): Submitter {
+  if (answer === undefined) return submitter;
+  const answered = undecided.filter((one) => answerDecides(answer, one));
+  const decisions = Object.fromEntries(answered.map(({ name }) => [name, answer]));
+  return { ...submitter, decisions: { ...decisions, ...submitter.decisions } };
+}
 
 function mentionsIn(command: JobSpec['command'], names: readonly string[]): VariableMentions {
   const mentions = new VariableMentions(names);
@@ -534,6 +540,7 @@ function onlyNamedVariables({ env }: JobSpec, cause: MeshError): SentEnvironment
   const notices = [`no variables were sent: ${cause.message}`];
   return {
     names: Object.keys(env),
+    secretNames: [],
     notices: () => notices,
     withoutProjectPaths: env,
     at: () => ({ env }),

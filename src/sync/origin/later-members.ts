@@ -5,7 +5,11 @@ import { cliCommand, escapeControls, namesOf, type NodeId, textOfBytes } from '.
 import type { WorkspaceTerms } from '../../commands/rules/placement-request.ts';
 import { ASK_YOUR_USER } from '../../commands/rules/secrets/secret-files.ts';
 import { secretsCommand } from '../../commands/rules/secrets/undecided-secrets.ts';
-import { wordFor } from '../../commands/rules/environment/undecided-variables.ts';
+import {
+  type UndecidedVariable,
+  undecidedInShell,
+  wordFor,
+} from '../../commands/rules/environment/undecided-variables.ts';
 import type { ThisNode } from '../../mesh/index.ts';
 import type { JobProject } from './job-project.ts';
 import { rootsOf } from './joined-folders.ts';
@@ -20,6 +24,8 @@ type MeshView = Pick<ThisNode, 'mesh' | 'self' | 'nameIfKnown'>;
 interface SentSecret {
   readonly name: string;
   readonly recipients: ReadonlySet<NodeId>;
+  /** The standing answers that decide about it for any other node. */
+  readonly answers?: UndecidedVariable['answers'] | undefined;
 }
 
 /** Refuses the nodes that may not get a secret which would go with the job. */
@@ -34,7 +40,9 @@ export function withoutLaterMembers(
 
   const sent = secretsOfJob(scanned, submission, options.secrets);
   const refusedBy = (node: NodeId) => {
-    const names = sent.filter(({ recipients }) => !recipients.has(node)).map(({ name }) => name);
+    const isDecided = ({ recipients, answers = [] }: SentSecret): boolean =>
+      recipients.has(node) || answers.some((answer) => answer === options.secrets.answerFor(node));
+    const names = sent.filter((one) => !isDecided(one)).map(({ name }) => name);
     if (names.length === 0) return terms.refusedBy?.(node) ?? null;
     // A route is told again and again, and the user may well want to leave it as it is.
     const advice = isPlacedByUser
@@ -76,7 +84,9 @@ function secretsOfJob(
       const variable = variableOf(key);
       if (variable !== null) {
         const isSent = root === ownRoot && variable in env && !(variable in spec.env);
-        return isSent ? { name: nameOf(key), recipients } : [];
+        if (!isSent) return [];
+        const answers = undecidedInShell(env).find(({ name }) => name === variable)?.answers;
+        return { name: nameOf(key), recipients, answers };
       }
       const path = join(root, textOfBytes(key));
       const isSent = key.endsWith('/')

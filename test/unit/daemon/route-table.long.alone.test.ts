@@ -99,7 +99,7 @@ const EXAMPLES = [
   { kind: 'outside need', name: 'c-make', line: 'make -C ../other' },
   { kind: 'products', name: 'cmake-built', line: 'cd build && ctest', onMacs: true },
   { kind: 'secret file', name: 'next-undecided', line: 'npx tsc --noEmit' },
-  { kind: 'secret variable', name: 'swift-and-node', line: 'swift build' },
+  { kind: 'secret variable', name: 'variables-unanswered', line: 'npm test' },
   { kind: 'skipped file', name: 'tauri-app', line: 'npx tauri build' },
   { kind: 'unclear line', name: 'own-scripts', line: 'eval "$CHECK" && pytest' },
   { kind: 'unknown path', name: 'c-make', line: 'make test > "$LOG"' },

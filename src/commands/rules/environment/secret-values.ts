@@ -1,7 +1,7 @@
 // Tells from its value whether a variable may be a secret, although it is not named like one.
 import { secretIn } from '../secrets/secret-contents.ts';
 import { isLocalhost } from './local-ports.ts';
-import { isNamedLikeSecret, isReadByBundlers } from './variable-tables.ts';
+import { hasKnownToken, isNamedLikeSecret, isReadByBundlers } from './variable-tables.ts';
 
 /** A shorter value is a switch, a port or a plain word. */
 const SECRET_CHARS_MIN = 8;
@@ -56,16 +56,12 @@ export const isOpenLocalUrl = (value: string): boolean =>
     .every((entry) => SCHEME.test(entry)) &&
   loginsIn(value).every(({ host, password }) => password === '' && isLocalhost(host));
 
-/** How the tokens of Stripe, GitHub, GitLab, Slack, npm, PyPI and AI services begin. */
-const TOKEN_PREFIXES = String.raw`[sr]k_(?:live|test)_|gh[pousr]_|github_pat_|glpat-|xox[abprs]-|sk-(?:ant|proj)-|pypi-Ag`;
-const TOKEN = new RegExp(String.raw`\b(?:(?:${TOKEN_PREFIXES})[\w-]{8}|(?:npm|hf)_[A-Za-z\d]{30})`);
-
 /** Package managers copy these from package.json, which is sent anyway. */
 const OF_PACKAGE_JSON = /^npm_(?:package_|lifecycle_)/;
 
 /** Whether the value of a variable holds a secret, whatever the variable is called. */
 export function holdsSecret(name: string, value: string): boolean {
-  if (TOKEN.test(value)) return true;
+  if (hasKnownToken(value)) return true;
   if (OF_PACKAGE_JSON.test(name)) return false;
   if (hasLoginBeforeAt(value)) return true;
 

@@ -20,7 +20,7 @@ import {
   systemPathsIn,
   translatePaths,
 } from './named-paths.ts';
-import { hasUrlWithPassword, mayBeSecret } from './secret-values.ts';
+import { holdsSecret } from './secret-values.ts';
 import { withoutServers } from './server-tools.ts';
 import {
   describesLoginMachine,
@@ -70,12 +70,10 @@ export interface PassedOn {
   readonly path: readonly string[];
   /** Not sent, or without some entries, because they name a path outside the project. */
   readonly outside: readonly { readonly name: string; readonly path: string }[];
-  /** Not sent, because they are named like secrets and nobody has decided about them. */
+  /** Not sent, because their names or values show secrets and nobody has decided about them. */
   readonly secrets: readonly string[];
   /** Not sent, because a skipped file sets them and nobody has decided about them. */
   readonly ofSkippedFiles: readonly string[];
-  /** Not sent, because they hold a URL with a password and nobody has decided about them. */
-  readonly withPasswords: readonly string[];
   /** Not sent, because a message has no room for them, or their names are unusable. */
   readonly tooMuch: readonly string[];
   /**
@@ -98,7 +96,6 @@ export const isSentIn = (passed: PassedOn, name: string): boolean =>
 type WithheldAs =
   | 'secrets'
   | 'ofSkippedFiles'
-  | 'withPasswords'
   | 'tooMuch'
   | 'ofMachine'
   | 'ofPlatform'
@@ -148,7 +145,6 @@ export function filterEnv(given: Submitter): PassedOn {
     outside: verdicts.flatMap(({ name, outside: path }) => (path === null ? [] : { name, path })),
     secrets: withheldAs('secrets'),
     ofSkippedFiles: withheldAs('ofSkippedFiles'),
-    withPasswords: withheldAs('withPasswords'),
     tooMuch: withheldAs('tooMuch'),
     ofPlatform: withheldAs('ofPlatform'),
     ofMachine: withheldAs('ofMachine'),
@@ -203,9 +199,7 @@ function verdictOn(variable: Variable, submitter: Submitter): Verdict {
   if (!isSent(verdict) || decision !== undefined) return verdict;
   if (submitter.ofSkippedFiles?.includes(name))
     return { name, value, fate: 'ofSkippedFiles', outside: null };
-  if (mayBeSecret(name, value) && hasUrlWithPassword(value))
-    return { name, value, fate: 'withPasswords', outside: null };
-  return verdict;
+  return holdsSecret(name, value) ? { name, value, fate: 'secrets', outside: null } : verdict;
 }
 
 /** Null if nothing but the paths in its value could keep the variable here. */

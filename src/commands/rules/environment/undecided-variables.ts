@@ -1,9 +1,10 @@
 // Without a variable, a test may skip itself and a build may use a default, and both end with 0. So a
-// command that may use a withheld one stays here until the user has decided, as for a file such as
-// `.env`.
+// withheld one keeps commands here until the user has decided about it in the project, or has given
+// a standing answer for the node.
 import { PEERS_MAX as REQUEST_NAMES_MAX } from '../../../protocol/control-requests.ts';
 import { ENV_NAME } from '../../../protocol/jobs/job-spec.ts';
 import { holdsPath, type Variables } from '../../../util/index.ts';
+import type { SecretDecision } from '../secrets/secret-files.ts';
 import { secretsCommand, type UndecidedSecret, WHY_SECRET } from '../secrets/undecided-secrets.ts';
 import { filterEnv, isSentIn, type PassedOn, type Submitter } from './sent-variables.ts';
 import {
@@ -12,57 +13,102 @@ import {
   isForBundles,
   isNamedLikeSecret,
   isOfTool,
+  isReadByBundlers,
   looksSecret,
   mayBeUserSet,
 } from './variable-tables.ts';
 
-/** A variable that another node would lack, although the user has not accepted that. */
+/** A variable that another node would lack, although the project has no decision about it. */
 export interface UndecidedVariable {
   readonly name: string;
   /**
-   * This decides which commands stay for it. A `setting` is withheld for its value, such as a path
-   * outside the project, or for want of room. One of a `skipped file` is not named like a secret.
-   * That and one for a `bundle` count even if nothing names them.
+   * This decides which commands stay for it. One for a `bundle`, and one of a `skipped file` that is
+   * not named like a secret, even keep linters here. An `agent key` and a `setting` count only if a
+   * source names them. A setting is withheld for a path outside the project, or for want of room.
    */
-  readonly kind: 'bundle' | 'secret' | 'skipped file' | 'setting';
+  readonly kind: 'bundle' | 'skipped file' | 'secret' | 'agent key' | 'setting';
   /** Why it is withheld. A `place` is a path outside the project, or one of this machine. */
-  readonly why: 'skipped file' | 'password in url' | 'name' | 'token' | 'size' | 'place';
+  readonly why: 'skipped file' | 'name' | 'value' | 'size' | 'place';
+  /** Whether `secrets send` is to be advised. No agent is told to send its own key. */
+  readonly isSendable: boolean;
+  /** The standing answers that decide about it. */
+  readonly answers: readonly SecretDecision[];
 }
 
-/** The withheld variables that keep a command here if it may use them. */
+export const answerDecides = (
+  answer: SecretDecision | undefined,
+  { answers }: UndecidedVariable,
+): boolean => answer !== undefined && answers.includes(answer);
+
+export const countsOnlyIfNamed = ({ kind }: UndecidedVariable): boolean =>
+  kind === 'agent key' || kind === 'setting';
+
 export function undecidedVariables(submitter: Submitter): UndecidedVariable[] {
   const { variables, decisions, ofSkippedFiles = [] } = submitter;
   // A proxy of /etc/environment needs no decision either, since most nodes have their own.
   const passed = filterEnv({ ...submitter, ofPam: [] });
   const settings = new Set(withheldSettings(passed, variables));
-  const tooMuch = new Set(passed.tooMuch);
+  // `meshwork secrets` takes no other names.
+  const withheld = Object.keys(variables)
+    .filter((name) => !isSentIn(passed, name) && decisions[name] !== 'skip' && ENV_NAME.test(name))
+    .toSorted();
+  const sendable = new Set(sendableAmong(withheld, submitter));
 
+  const isSecret = (name: string): boolean =>
+    passed.secrets.includes(name) ||
+    (looksSecret(name, variables[name] ?? '') &&
+      !describesMachine(name) &&
+      decisions[name] !== 'send');
   const kindOf = (name: string): UndecidedVariable['kind'] | null => {
-    // `meshwork secrets` takes no other names.
-    if (isSentIn(passed, name) || decisions[name] === 'skip' || !ENV_NAME.test(name)) return null;
     if (isForBundles(name)) return 'bundle';
     if (passed.ofSkippedFiles.includes(name)) return 'skipped file';
-    if (passed.withPasswords.includes(name)) return 'secret';
-
-    const isSecret = looksSecret(name, variables[name] ?? '') && !describesMachine(name);
-    if (isSecret && decisions[name] !== 'send') return 'secret';
-    return settings.has(name) ? 'setting' : null;
+    if (!isSecret(name)) return settings.has(name) ? 'setting' : null;
+    if (isAgentCredential(name, variables)) return 'agent key';
+    return sendable.has(name) ? 'secret' : 'setting';
   };
   const whyOf = (name: string, kind: UndecidedVariable['kind']): UndecidedVariable['why'] => {
-    if (tooMuch.has(name)) return 'size';
+    if (passed.tooMuch.includes(name)) return 'size';
     if (kind === 'setting') return 'place';
     if (ofSkippedFiles.includes(name)) return 'skipped file';
-    if (passed.withPasswords.includes(name)) return 'password in url';
-    if (!looksSecret(name, variables[name] ?? '')) return 'place';
-    return isNamedLikeSecret(name) ? 'name' : 'token';
+    if (!isSecret(name)) return 'place';
+    return isNamedLikeSecret(name) ? 'name' : 'value';
   };
-  return Object.keys(variables)
-    .toSorted()
-    .flatMap((name) => {
-      const kind = kindOf(name);
-      return kind === null ? [] : { name, kind, why: whyOf(name, kind) };
-    });
+  const answersFor = (name: string): SecretDecision[] => {
+    if (!isSecret(name) || !sendable.has(name)) return [];
+    return [
+      ...(ofSkippedFiles.includes(name) ? [] : (['send'] as const)),
+      // A bundle without its key is wrong for good, and nothing tries it again.
+      ...(isReadByBundlers(name) ? [] : (['skip'] as const)),
+    ];
+  };
+  return withheld.flatMap((name) => {
+    const kind = kindOf(name);
+    if (kind === null) return [];
+    const why = whyOf(name, kind);
+    return { name, kind, why, isSendable: sendable.has(name), answers: answersFor(name) };
+  });
 }
+
+/** The same for a shell in no project. */
+export function undecidedInShell(variables: Variables): UndecidedVariable[] {
+  const [, folderOfHomes = ''] = (variables['HOME'] ?? '').split('/');
+  return undecidedVariables({
+    variables,
+    login: {},
+    loginThere: [],
+    named: {},
+    decisions: {},
+    roots: [],
+    topNames: new Set([folderOfHomes]),
+    isOtherPlatform: false,
+  });
+}
+
+/** The secret variables of a shell that a standing answer covers. */
+export const secretsToAnswer = (variables: Variables): string[] =>
+  undecidedInShell(variables)
+    .filter(({ answers }) => answers.length > 0)
+    .map(({ name }) => name);
 
 /** Leaves out those of tools and environments, of which a node has its own. */
 function withheldSettings(passed: PassedOn, variables: Variables): string[] {
@@ -81,28 +127,23 @@ function isInstallation(path: string, variables: Variables): boolean {
 
 const WHY_IT_COUNTS: Readonly<Record<UndecidedVariable['why'], string>> = {
   name: WHY_SECRET.name,
-  token: 'with a token as its value',
-  'password in url': WHY_SECRET['url password'],
+  value: 'with a password or key in its value',
   'skipped file': 'set by a skipped file',
   place: 'with a path of this machine',
   size: 'too long or too many',
 };
 
-export function asSecrets(
-  variables: readonly UndecidedVariable[],
-  submitter: Submitter,
-): UndecidedSecret[] {
-  if (variables.length === 0) return [];
-  const names = variables.map(({ name }) => name);
-  const sendable = new Set(sendableAmong(names, submitter));
-  return variables.map(({ name, why }) => ({
+export function asSecret({ name, why, isSendable, answers }: UndecidedVariable): UndecidedSecret {
+  const inProject = isSendable ? 'either' : 'skip only';
+  const isAnswerable = answers.includes('send') && answers.includes('skip');
+  return {
     name: wordFor(name),
     why: WHY_IT_COUNTS[why],
-    choice: sendable.has(name) ? 'either' : 'skip only',
-  }));
+    choice: isAnswerable ? 'standing answer' : inProject,
+  };
 }
 
-/** No agent is told to send its own key, and `secrets send` sends no path outside the project. */
+/** `secrets send` sends no path outside the project. */
 function sendableAmong(names: readonly string[], submitter: Submitter): string[] {
   const sending = Object.fromEntries(names.map((name) => [name, 'send'] as const));
   const passed = filterEnv({ ...submitter, decisions: { ...submitter.decisions, ...sending } });

@@ -1,5 +1,6 @@
 import { ENV_NAME } from '../../../protocol/jobs/job-spec.ts';
 import { cliCommand, namesOf } from '../../../util/index.ts';
+import { answerCommand } from '../secrets/undecided-secrets.ts';
 import { isProxy } from './local-ports.ts';
 import type { PassedOn } from './sent-variables.ts';
 import { choiceForSkipped } from './undecided-variables.ts';
@@ -10,23 +11,27 @@ const TOOLCHAIN_NAMES_SHOWN_MAX = 20;
 
 /** The variables that were not sent, and that the notices of a command may name. */
 export function withheldNames(passed: PassedOn, hasFailed: boolean): string[] {
-  const { outside, ifFound, tooMuch, ofMachine, secrets, withPasswords, ofPlatform } = passed;
+  const { outside, ifFound, tooMuch, ofMachine, secrets, ofPlatform } = passed;
   const ofAnyResult = [
     ...outside.map(({ name }) => name),
     ...Object.keys(ifFound),
     ...tooMuch,
     ...ofMachine,
     ...secrets,
-    ...withPasswords,
   ];
   return hasFailed ? [...ofAnyResult, ...ofPlatform] : ofAnyResult;
+}
+
+export interface Unanswered {
+  readonly node: string;
+  readonly names: readonly string[];
 }
 
 interface VariableNotices {
   /** These go with every result. */
   readonly notices: readonly string[];
-  /** Those of them that ask for a decision about secrets. */
-  readonly aboutSecrets: readonly string[];
+  /** The one of them that asks for a decision about secrets, if any. */
+  readonly aboutSecrets: string | null;
   /** The one of them on the variables of skipped files, if any. */
   readonly aboutSkipped: string | null;
   /** These are shown only if the command fails. */
@@ -36,10 +41,12 @@ interface VariableNotices {
 /**
  * Notices about variables that were not sent, or not whole.
  * @param isMentioned chooses which of the unsent variables the notices may name
+ * @param unanswered secrets that are named in any case, since their node has no standing answer
  */
 export function noticesOf(
   passed: PassedOn,
   isMentioned: (name: string) => boolean = () => true,
+  unanswered: Unanswered | null = null,
 ): VariableNotices {
   const isSent = (name: string): boolean =>
     Object.hasOwn(passed.everywhere, name) || Object.hasOwn(passed.inProject, name);
@@ -48,21 +55,21 @@ export function noticesOf(
   const ifFound = Object.keys(passed.ifFound).filter(isMentioned);
   const tooMuch = passed.tooMuch.filter(isMentioned);
   const ofMachine = passed.ofMachine.filter(isMentioned);
-  const secrets = passed.secrets.filter(isMentioned);
-  const withPasswords = passed.withPasswords.filter(isMentioned);
+  const secrets = [
+    ...new Set([...passed.secrets.filter(isMentioned), ...(unanswered?.names ?? [])]),
+  ];
   const ofPlatform = passed.ofPlatform.filter(isMentioned);
 
   const withPaths = [...shortened, ...outside].map(({ name }) => name);
-  const option = optionThatSends([...withPaths, ...secrets, ...withPasswords, ...ofPlatform]);
+  const option = optionThatSends([...withPaths, ...secrets, ...ofPlatform]);
   const remedyByOption = `; ${option} sends one all the same`;
 
   // A test may skip itself without its key, so a pass is no proof that the command did not need it.
-  const secretsNotSent = (why: string, names: readonly string[]): string | null =>
-    notSent(why, names, remedyForSecrets(names, option) ?? remedyByOption);
-  const aboutSecrets = [
-    secretsNotSent('they look like secrets', secrets),
-    secretsNotSent('they hold a URL with a password', withPasswords),
-  ].filter((notice) => notice !== null);
+  const aboutSecrets = notSent(
+    'they look like secrets',
+    secrets,
+    remedyForSecrets(secrets, option, unanswered) ?? remedyByOption,
+  );
   const aboutSkipped =
     passed.ofSkippedFiles.length === 0
       ? null
@@ -77,7 +84,7 @@ export function noticesOf(
     noticeOf('sent only if the node has the places that they name', ifFound, remedyByOption),
     notSent('they are too long or too many', tooMuch, ''),
     notSent('each node has its own', ofMachine.filter(mayBeUserSet), remedyByOption),
-    ...aboutSecrets,
+    aboutSecrets,
     aboutSkipped,
   ];
   const onFailure = [
@@ -106,12 +113,20 @@ function optionThatSends(names: readonly string[]): string {
 }
 
 /** Null if `secrets send` would take none of these names. */
-function remedyForSecrets(secrets: readonly string[], option: string): string | null {
+function remedyForSecrets(
+  secrets: readonly string[],
+  option: string,
+  unanswered: Unanswered | null,
+): string | null {
   const names = secrets.filter((name) => ENV_NAME.test(name)).slice(0, NAMES_SHOWN_MAX);
   if (names.length === 0) return null;
 
   const command = cliCommand(`secrets send ${names.join(' ')}`);
-  return `; \`${command}\` sends them with this project, ${option} with one command, and \`secrets skip\` ends this notice`;
+  const toSend = `; \`${command}\` sends them with this project, ${option} with one command`;
+  if (unanswered === null) return `${toSend}, and \`secrets skip\` ends this notice`;
+
+  const nodes = [unanswered.node];
+  return `${toSend}, and \`${answerCommand('send', nodes)}\` with all projects. \`${answerCommand('skip', nodes)}\` ends this notice`;
 }
 
 const notSent = (why: string, names: readonly string[], remedy: string, shownMax?: number) =>

@@ -192,5 +192,7 @@ export function isAgentCredential(name: string, env: Variables): boolean {
 const TOKEN_PREFIXES = String.raw`[sr]k_(?:live|test)_|gh[pousr]_|github_pat_|glpat-|xox[abprs]-|sk-(?:ant|proj)-|pypi-Ag`;
 const TOKEN = new RegExp(String.raw`\b(?:(?:${TOKEN_PREFIXES})[\w-]{8}|(?:npm|hf)_[A-Za-z\d]{30})`);
 
+export const hasKnownToken = (value: string): boolean => TOKEN.test(value);
+
 export const looksSecret = (name: string, value: string): boolean =>
-  (isNamedLikeSecret(name.replaceAll(/\W/g, '_')) && !SWITCH.test(value)) || TOKEN.test(value);
+  (isNamedLikeSecret(name.replaceAll(/\W/g, '_')) && !SWITCH.test(value)) || hasKnownToken(value);

@@ -1,6 +1,5 @@
 // Words the one notice that names all secrets about which the user has yet to decide, files and
 // variables alike, with why each counts.
-import type { AwaitedSecrets } from '../../../protocol/control-reports.ts';
 import { cliCommand, namesOf, quoteWord } from '../../../util/index.ts';
 import type { ReasonToStay } from '../reasons-to-stay.ts';
 import type { SecretKind } from './secret-contents.ts';
@@ -26,14 +25,12 @@ export interface UndecidedSecret {
   readonly why: string;
   /**
    * - `either`: the user may send or skip it.
+   * - `standing answer`: the same, and one answer for all projects does that, too.
    * - `skip only`: it would not be sent anyway, or is the key of a coding agent.
    * - `with its file`: it is a variable that needs a decision only if its file is skipped.
    */
-  readonly choice: 'either' | 'skip only' | 'with its file';
+  readonly choice: 'either' | 'standing answer' | 'skip only' | 'with its file';
 }
-
-/** What a person is asked, and the names about which each answer decides. */
-type SecretsQuestion = Omit<AwaitedSecrets, 'refusal'>;
 
 /**
  * The command line that sends these secrets, or leaves them out for good, for the user to copy.
@@ -45,32 +42,69 @@ export function secretsCommand(decision: SecretDecision, names: readonly string[
   return cliCommand(`secrets ${decision} ${words.join(' ')}`);
 }
 
+/** @param nodes their names; none for all present members */
+export function answerCommand(answer: SecretDecision, nodes: readonly string[] = []): string {
+  const to = nodes.length === 0 ? [] : ['--to', ...nodes];
+  return cliCommand(['secrets', answer, '--variables', ...to].join(' '));
+}
+
+/** @param unanswered the names of the nodes without a standing answer; none if no node has one */
 export function stayForSecrets(
   kind: ReasonToStay['kind'],
   root: string,
   secrets: readonly UndecidedSecret[],
+  unanswered: readonly string[] = [],
 ): ReasonToStay {
   const question = {
     root,
     cause: `nobody has decided about ${withReasons(secrets)}`,
-    send: secrets.filter(({ choice }) => choice === 'either').map(nameOf),
+    send: secrets.filter(isSendable).map(nameOf),
     skip: secrets.map(nameOf),
   };
-  const { sending, skipping } = commandsFor(secrets, question);
+  const ofProject = secrets.filter(({ choice }) => choice !== 'standing answer');
+  const ways = [
+    ...(ofProject.length > 0 ? [wayInProject(ofProject, ofProject.length < secrets.length)] : []),
+    ...(ofProject.length < secrets.length ? [wayByAnswer(unanswered)] : []),
+  ];
 
-  const pronoun = secrets.length === 1 ? 'it' : 'them';
-  const canSendAll = secrets.every(({ choice }) => choice !== 'skip only');
-  const toSend = `${sending} copies ${canSendAll ? pronoun : 'those'} to the other machines`;
-  const toSkip = `${skipping} lets commands run there without ${pronoun}`;
-  const [remedy, step] =
-    question.send.length === 0
-      ? [`${skipping} lets commands run elsewhere without ${pronoun}`, skipping]
-      : [`${toSend}, ${toSkip}`, `${sending} or ${skipping}`];
-
-  const text = `${question.cause}. ${remedy}. ${ASK_YOUR_USER}`;
-  return { kind, text, step: `in the project, run ${step}`, question };
+  const text = [question.cause, ...ways.map(({ remedy }) => remedy), ASK_YOUR_USER].join('. ');
+  return { kind, text, step: ways.map(({ step }) => step).join('; and '), question };
 }
 
+/** How the user can decide: as a sentence of a notice, and as a step that `doctor` shows. */
+interface WayOut {
+  readonly remedy: string;
+  readonly step: string;
+}
+
+function wayByAnswer(nodes: readonly string[]): WayOut {
+  const sending = `\`${answerCommand('send', nodes)}\``;
+  const skipping = `\`${answerCommand('skip', nodes)}\``;
+  return {
+    remedy: `For all projects, ${sending} sends secret variables, and ${skipping} lets commands run elsewhere without them`,
+    step: `run ${sending} or ${skipping}`,
+  };
+}
+
+function wayInProject(secrets: readonly UndecidedSecret[], hasOthers: boolean): WayOut {
+  const { sending, skipping } = commandsFor(secrets, hasOthers);
+  const pronoun = secrets.length === 1 ? 'it' : 'them';
+  const these = hasOthers ? namesOf(secrets.map(nameOf)) : pronoun;
+  if (!secrets.some(isSendable))
+    return {
+      remedy: `${skipping} lets commands run elsewhere without ${these}`,
+      step: `in the project, run ${skipping}`,
+    };
+
+  const canSendAll = secrets.every(({ choice }) => choice !== 'skip only');
+  return {
+    remedy: `${sending} copies ${canSendAll ? these : 'those'} to the other machines, ${skipping} lets commands run there without ${pronoun}`,
+    step: `in the project, run ${sending} or ${skipping}`,
+  };
+}
+
+const isSendable = ({ choice }: UndecidedSecret): boolean =>
+  choice === 'either' || choice === 'standing answer';
 const nameOf = ({ name }: UndecidedSecret): string => name;
 
 function withReasons(secrets: readonly UndecidedSecret[]): string {
@@ -86,12 +120,16 @@ function withReasons(secrets: readonly UndecidedSecret[]): string {
 /**
  * `send --all` also sends the variables that this command does not use, so the names come first.
  * `skip --all` passes over a path that only the command's words name, which is not listed.
+ * @param hasOthers a standing answer is advised for further variables, which `--all` would decide
  */
-function commandsFor(secrets: readonly UndecidedSecret[], { send, skip }: SecretsQuestion) {
+function commandsFor(secrets: readonly UndecidedSecret[], hasOthers: boolean) {
+  const send = secrets.filter(isSendable).map(nameOf);
+  const skip = secrets.map(nameOf);
   const commandFor = (decision: SecretDecision, names: readonly string[] | null): string =>
     `\`${names === null ? cliCommand(`secrets ${decision} --all`) : secretsCommand(decision, names)}\``;
 
-  const skipsByName = skip.length === 1 || secrets.some(({ choice }) => choice === 'skip only');
+  const skipsByName =
+    hasOthers || skip.length === 1 || secrets.some(({ choice }) => choice === 'skip only');
   return {
     sending: commandFor('send', send.length <= WORDS_MAX ? send : null),
     skipping: commandFor('skip', skipsByName && skip.length <= WORDS_MAX ? skip : null),

@@ -73,7 +73,6 @@ export interface PreparationContext
   readonly track: Pick<
     TrackStore,
     | 'whyHere'
-    | 'skipsHere'
     | 'statesElsewhere'
     | 'leftOutNodes'
     | 'nodesUnfitForFirstTry'
@@ -89,9 +88,9 @@ export interface PreparationContext
     | 'readExcludedFiles'
     | 'readSkippedFiles'
     | 'mayStart'
-    | 'inUse'
-    | 'ofSkippedFiles'
-    | 'undecidedAmong'
+    | 'answers'
+    | 'undecidedFor'
+    | 'withoutUnnamed'
     | 'setByFiles'
     | 'forNode'
     | 'sentToAnyNode'

@@ -27,7 +27,6 @@ import {
   type FoundReasons,
   type ReasonToStay,
 } from '../../../commands/rules/reasons-to-stay.ts';
-import type { UndecidedSecret } from '../../../commands/rules/secrets/undecided-secrets.ts';
 import { isTestRunner } from '../../../commands/rules/test-runners.ts';
 import { sharePlatform } from '../../../protocol/mesh/facts.ts';
 import { relaxesPlatformRule } from '../../rules/scheduling/requirements.ts';
@@ -37,10 +36,10 @@ import {
   type PreparationContext,
 } from './examine-command.ts';
 import { withNeedOfGpu } from './gpu-needs.ts';
-import { mayGoWithout, whySecretsKeepHere } from './secret-needs.ts';
-import { variableNeedsOf, variableUseIn } from './variable-needs.ts';
+import { mayGoWithout, type SecretNeeds, secretNeedsOf } from './secret-needs.ts';
+import { type AwaitedVariables, variablesAwaitedBy } from './variable-needs.ts';
 
-export interface ExaminedProject {
+export interface ExaminedProject extends Pick<SecretNeeds, 'onlyAnswered'> {
   /** The folders that would be sent; null if there are none. */
   readonly roots: readonly string[] | null;
   /** The root of the project; null if no files are sent. */
@@ -90,18 +89,14 @@ export async function examineProject(
 
   let roots: readonly string[] | null = null;
   let reasonOfCommand: ReasonToStay | null = null;
-  let variablesInUse: Promise<UndecidedSecret[]> | null = null;
+  let variables: Promise<AwaitedVariables> | null = null;
+  const findVariables = (): Promise<AwaitedVariables> =>
+    variablesAwaitedBy(command, roots, needs.mayGoWithoutSecrets, context);
   const needsScan = async (found: readonly string[]): Promise<boolean> => {
     roots = found;
     reasonOfCommand = await whyCommandStays(command, roots);
     // The search for variables runs beside the scan.
-    if (reasonOfCommand === null && !isPlacedByUser)
-      variablesInUse = environments.inUse(
-        command,
-        roots,
-        variableNeedsOf(command),
-        variableUseIn(command),
-      );
+    if (reasonOfCommand === null) variables = findVariables();
     return reasonOfCommand === null || isPlacedByUser;
   };
   const scan = isTooShortToSend
@@ -129,6 +124,15 @@ export async function examineProject(
   // In these two cases a command without its files may still go to a node with the same checkout,
   // where it would miss the servers that its variables name.
   const mayGoToCheckout = !isPlacedByUser && (spec.sync === null || mustLeave === 'containers');
+  const mayLeave = hasNodeToGoTo && (reasonOfCommand === null || isPlacedByUser);
+  const secrets: SecretNeeds = mayLeave
+    ? await secretNeedsOf(
+        command,
+        roots?.[0] ?? spec.cwd,
+        await (variables ?? findVariables()),
+        context,
+      )
+    : {};
 
   return {
     roots,
@@ -140,9 +144,10 @@ export async function examineProject(
     reasonsToStay: [
       reasonOfCommand,
       scan?.reasonToStay ?? null,
-      roots && (await whySecretsKeepHere(command, roots, await variablesInUse, context)),
+      secrets.reasonToStay ?? null,
       scan !== null || mayGoToCheckout ? (servers?.reasonToStay ?? null) : null,
     ],
+    ...(secrets.onlyAnswered && { onlyAnswered: secrets.onlyAnswered }),
     servers,
     coverage,
   };

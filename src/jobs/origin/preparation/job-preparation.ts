@@ -36,7 +36,6 @@ import { type JobId, namesOf, type NodeId } from '../../../util/index.ts';
 import { howToSendFolder, howToUseHome } from '../../rules/folder-advice.ts';
 import type { Refusals, Submission } from '../../rules/scheduling/origin-job.ts';
 import { mayGetSecondTry, nodesWithFullDisk, trackedSpecOf } from '../../rules/tries/first-try.ts';
-import type { VariableUse } from '../variable-use.ts';
 import { checkCommand } from './check-command.ts';
 import {
   type ContainerUse,
@@ -56,14 +55,15 @@ import { checkItemsAreAlike, checkItemsAreIndependent, nodesUnfitForGroup } from
 import { locksOf, mayMeetAcrossNodes, whyLockStays } from './job-locks.ts';
 import { readsStateOn, termsWithStates } from './state-needs.ts';
 import { toolNeedsOf } from './tool-needs.ts';
-import { variableUseIn, whyScannedNeedsSecrets } from './variable-needs.ts';
+import { canStay } from './variable-needs.ts';
 
 export interface PreparedJob extends Submission {
   /** Notices for the user that apply wherever the job runs. */
   readonly notices?: readonly string[];
   readonly silentPorts?: readonly NamedPort[] | undefined;
   readonly isCheckOrBuild?: boolean;
-  readonly variableUse?: VariableUse;
+  /** It could not stay here for its variables. */
+  readonly mustLeave?: boolean;
   readonly isRunToBuild?: boolean;
   readonly isRunToCheck?: boolean;
   readonly compiles?: boolean;
@@ -124,9 +124,6 @@ export async function prepareJob(
   const ofLocks = whyLockStays(locks, command, project);
   const reasonsToStay = [
     ...project.reasonsToStay,
-    firstReason(project.reasonsToStay) === null
-      ? await whyScannedNeedsSecrets(command, project.roots, project.syncTerms, context)
-      : null,
     ofLocks,
     ofEarlierRuns,
     environments.reasonToStay,
@@ -158,7 +155,7 @@ export async function prepareJob(
     placement: withEnvironments(placement, environments, command, context),
     ...sentContext,
     isCheckOrBuild: command.mayRunTwice,
-    variableUse: variableUseIn(command),
+    mustLeave: !canStay(command),
     isRunToBuild: isRunToBuild(command.classified),
     isRunToCheck: command.classified.purpose === 'check',
     compiles: isCheckThatCompiles(command),
@@ -244,6 +241,7 @@ async function requestForPlacement(
     ...(spreadsToHomes(spec) && { spreadsToHomes: true }),
     ...(needsSnapshot(findings) && { needsSnapshot: true }),
     ...(reasonToStay !== null && { reasonToStay }),
+    ...(project.onlyAnswered && { onlyAnswered: project.onlyAnswered }),
   };
 }
 
@@ -406,9 +404,9 @@ async function sentContextOf(
   const runsHereAsSubmitter = user === null && !mayRunElsewhere(routing);
   const { roots } = project;
   // A job that can't run here would be left without any node.
-  const canStay = !caller.cannotRunHere && !caller.hasNoSlots;
+  const canRunHere = !caller.cannotRunHere && !caller.hasNoSlots;
   const comparesPackages =
-    routing.isPlacedByUser || (canStay && firstReason(reasonsToStay) === null);
+    routing.isPlacedByUser || (canRunHere && firstReason(reasonsToStay) === null);
   const [ofTools, ofPackages, jobContext] = await Promise.all([
     toolSettings(caller, project.sentRoot),
     roots !== null && comparesPackages

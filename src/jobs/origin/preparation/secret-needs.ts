@@ -1,4 +1,6 @@
+import { asSecret } from '../../../commands/rules/environment/undecided-variables.ts';
 import { onlyAsksAboutMachine } from '../../../commands/rules/machine-questions.ts';
+import type { PlacementRequest } from '../../../commands/rules/placement-request.ts';
 import type { ReasonToStay } from '../../../commands/rules/reasons-to-stay.ts';
 import {
   stayForSecrets,
@@ -6,49 +8,46 @@ import {
 } from '../../../commands/rules/secrets/undecided-secrets.ts';
 import { undecidedFilesOf } from '../../../sync/index.ts';
 import type { ExaminedCommand, PreparationContext } from './examine-command.ts';
-import { urlsNamedBy } from './named-urls.ts';
-import { canRunHere, variableNeedsOf, variableUseIn } from './variable-needs.ts';
+import { type AwaitedVariables, canStay } from './variable-needs.ts';
+
+export type SecretNeeds = Pick<PlacementRequest, 'reasonToStay' | 'onlyAnswered'>;
 
 /**
- * Call this after the project's scan.
- * @param roots the folders that are sent, the job's own first
- * @param inUse the undecided variables that the job may use; null if they were not searched for
+ * Joins the undecided files and variables in one reason. Call this after the project's scan.
+ * @param root that of the job's project, or else its folder
  */
-export async function whySecretsKeepHere(
+export async function secretNeedsOf(
   command: ExaminedCommand,
-  roots: readonly string[],
-  inUse: readonly UndecidedSecret[] | null,
+  root: string,
+  { variables, allowed, unanswered }: AwaitedVariables,
   { projects, environments }: PreparationContext,
-): Promise<ReasonToStay | null> {
-  const { job, spec, routing, caller } = command;
+): Promise<SecretNeeds> {
+  const { job, routing, caller } = command;
   const scanned = projects.scannedFor(job);
-  if (scanned === null) return null;
+  const undecidedFiles = scanned === null ? [] : undecidedFilesOf(scanned, !canStay(command));
+  const ofVariables = variables.map(asSecret);
+  const keepsFromAll = variables.length > 0 && allowed.length === 0;
 
-  const cannotStay = routing.isPlacedByUser || !canRunHere(command);
-  const files = undecidedFilesOf(scanned, cannotStay);
-  const hasToLeave = cannotStay && !mayGoWithout(command);
-  const ofSkipped = hasToLeave ? await environments.ofSkippedFiles(command, roots) : [];
-  const named = cannotStay ? await urlsNamedBy(command) : [];
-  const urls = named.length > 0 ? await environments.undecidedAmong(command, roots, named) : [];
-  const isStopped = urls.length > 0 || (hasToLeave && files.length + ofSkipped.length > 0);
-  // On a node that the user has chosen, any other secret only gets a notice at the job's end.
-  if (routing.isPlacedByUser && !isStopped) return null;
+  const isStopped =
+    !canStay(command) && (keepsFromAll || (undecidedFiles.length > 0 && !mayGoWithout(command)));
+  // On a node that the user has chosen, a file that the job may go without only gets a notice.
+  const files = routing.isPlacedByUser && !isStopped ? [] : undecidedFiles;
+  if (files.length === 0 && !keepsFromAll) {
+    if (variables.length === 0) return {};
+    const reason = stayForSecrets('secret variable', root, ofVariables, unanswered);
+    return { onlyAnswered: { nodes: allowed, reason } };
+  }
 
-  const [root = spec.cwd] = roots;
-  const variables =
-    inUse ??
-    (await environments.inUse(command, roots, variableNeedsOf(command), variableUseIn(command)));
   const following = await environments.setByFiles(command, root, files.map(nameOf));
-  const all = [...files, ...variables, ...ofSkipped, ...urls, ...following];
+  const all = [...files, ...following, ...(keepsFromAll ? ofVariables : [])];
   const names = all.map(nameOf);
   const secrets = all.filter(({ name }, at) => names.indexOf(name) === at);
-  if (secrets.length === 0) return null;
 
   // A task with containers may yet run here, if no node has an engine.
   const lacksTool = caller.cannotRunHere === true && routing.mustLeave === undefined;
-  if (isStopped && (routing.isPlacedByUser || lacksTool))
-    return stayForSecrets('awaited decision', root, secrets);
-  return stayForSecrets(files.length > 0 ? 'secret file' : 'secret variable', root, secrets);
+  const kindIfHere: ReasonToStay['kind'] = files.length > 0 ? 'secret file' : 'secret variable';
+  const kind = isStopped && (routing.isPlacedByUser || lacksTool) ? 'awaited decision' : kindIfHere;
+  return { reasonToStay: stayForSecrets(kind, root, secrets, unanswered) };
 }
 
 const nameOf = ({ name }: UndecidedSecret): string => name;

@@ -1,115 +1,99 @@
-import { join } from 'node:path';
-import { type Caller, programUseOf } from '../../../commands/index.ts';
-import { workIn } from '../../../commands/rules/classes/invocation-class.ts';
-import type { WorkspaceTerms } from '../../../commands/rules/placement-request.ts';
+// Says whether variables keep a job here. Nothing tells which code reads a secret, so every undecided
+// one counts. Only an agent's key and a path outside the project count if a source names them.
+import { programUseOf } from '../../../commands/index.ts';
+import {
+  answerDecides,
+  type UndecidedVariable,
+} from '../../../commands/rules/environment/undecided-variables.ts';
 import { isNamedAsLinter, onlyChecks } from '../../../commands/rules/purpose.ts';
-import type { ReasonToStay } from '../../../commands/rules/reasons-to-stay.ts';
-import { stayForSecrets } from '../../../commands/rules/secrets/undecided-secrets.ts';
-import { testRunOf } from '../../../commands/rules/test-summaries.ts';
-import { sharePlatform } from '../../../protocol/mesh/facts.ts';
-import { HIDES_SKIPS, QUIET_PYTEST } from '../../../toolchains/tables/variable-readers.ts';
-import { textOf } from '../../rules/history/command-key.ts';
-import { relaxesPlatformRule } from '../../rules/scheduling/requirements.ts';
-import { trackedSpecOf } from '../../rules/tries/first-try.ts';
-import type { VariableNeeds } from '../sent-environment.ts';
-import { type VariableUse, variableUseOf, withInstalls } from '../variable-use.ts';
+import { lookupNode } from '../../../mesh/rules/node-lookup.ts';
+import type { NodeId } from '../../../util/index.ts';
 import type { ExaminedCommand, PreparationContext } from './examine-command.ts';
+import { namedBy } from './named-variables.ts';
 
-export const canRunHere = ({ routing, caller }: ExaminedCommand): boolean =>
-  routing.mustLeave === undefined && caller.cannotRunHere !== true && caller.hasNoSlots !== true;
-
-export function variableNeedsOf(command: ExaminedCommand): VariableNeeds {
-  const kinds = kindsThatCount(command);
-  return canRunHere(command) ? [...kinds, 'skipped file'] : kinds;
+export interface AwaitedVariables {
+  /** What keeps the job from some nodes, or from all. */
+  readonly variables: readonly UndecidedVariable[];
+  /** The nodes whose standing answers let it go there all the same. */
+  readonly allowed: readonly NodeId[];
+  /** The names of the nodes without an answer; empty if no node has one. */
+  readonly unanswered: readonly string[];
 }
 
-function kindsThatCount(command: ExaminedCommand): VariableNeeds {
-  const { spec, classified, routing } = command;
-  // A path of this machine is of no use to an engine, or to a node that the user has chosen.
-  if (routing.mustLeave !== undefined || routing.isPlacedByUser) return ['bundle', 'secret'];
-
-  // A check that can't run here would be refused, and not kept here, if its variables counted.
-  const mayGoWithout = !canRunHere(command) || spec.of_split === true || onlyLints(command);
-  return mayGoWithout && onlyChecks(classified) ? ['bundle'] : ['bundle', 'secret', 'setting'];
-}
+export const canStay = ({ spec, routing, caller }: ExaminedCommand): boolean =>
+  routing.isFreeToChoose &&
+  caller.cannotRunHere !== true &&
+  caller.hasNoSlots !== true &&
+  spec.shell !== true;
 
 const onlyLints = ({ classified, caller, projectLists }: ExaminedCommand): boolean =>
-  programUseOf('check', caller.calls, projectLists) === undefined ||
-  isNamedAsLinter(classified, projectLists);
-
-/** A summary comes last, so it passes through `tail`, but not through `grep` or `head`. */
-const DROPS_SUMMARY = /(?<!\|)\|(?!\||&? *(?:tail|tee|cat)\b)|> *\/dev\/null/;
-/** Go has no summary, but names each skipped test when it comes to it. */
-const CALLS_TAIL = /\| *tail\b/;
-
-export function variableUseIn(command: ExaminedCommand): VariableUse {
-  const { spec, classified, caller, routing, checks, mayRunTwice, projectLists } = command;
-  const isCountedOrLints = (call: Caller['calls'][number]): boolean =>
-    (call.isRead === true && call.isReadWhole !== false) ||
-    call.invocation.onlyRunsOthers ||
-    workIn([call.invocation], projectLists).length === 0 ||
-    (testRunOf([call.invocation])?.picksByName === false &&
-      !HIDES_SKIPS.test([call.program, ...call.words].join(' '))) ||
-    programUseOf('check', [call], projectLists) === undefined;
-
-  const line = textOf(spec.command);
-  const isJudged = routing.isFreeToChoose && mayRunTwice && checks?.testRun !== undefined;
-  const areSkipsCounted =
-    isJudged &&
-    !DROPS_SUMMARY.test(line) &&
-    !(CALLS_TAIL.test(line) && caller.calls.some(({ program }) => program === 'go')) &&
-    onlyChecks(classified) &&
-    caller.calls.every(isCountedOrLints);
-  return variableUseOf(caller.calls, areSkipsCounted);
-}
-
-async function isPytestSilent({ calls, reader }: Caller, root: string): Promise<boolean> {
-  const { option, files, setting } = QUIET_PYTEST;
-  const quiet = calls.filter(
-    ({ program, words }) => program === 'pytest' && words.some((word) => option.test(word)),
-  );
-  const folders = new Set(quiet.flatMap(({ folder }) => [folder, root]));
-  const paths = [...folders].flatMap((folder) => files.map((file) => join(folder, file)));
-  const texts = await Promise.all(paths.map((path) => reader.text(path)));
-  return texts.some((text) => setting.test(text ?? ''));
-}
+  onlyChecks(classified) &&
+  (programUseOf('check', caller.calls, projectLists) === undefined ||
+    isNamedAsLinter(classified, projectLists));
 
 /**
- * Asks again with what only the project's scan tells. A node may have to install the dependencies,
- * and pip without its index takes a public package of the same name. And no second try follows
- * skips on another platform, in a private tree, or that the runner's settings hide. Nor does one
- * follow skips that are known here, and those may have been counted before a secret was exported.
+ * @param roots the folders that are sent, the job's own first; null if there are none
+ * @param mayGoWithout the job makes no product that a missing secret would spoil unseen
  */
-export async function whyScannedNeedsSecrets(
+export async function variablesAwaitedBy(
   command: ExaminedCommand,
   roots: readonly string[] | null,
-  terms: WorkspaceTerms | null,
-  { projects, origin, environments, track }: PreparationContext,
-): Promise<ReasonToStay | null> {
-  const { job, spec, routing } = command;
-  const scanned = projects.scannedFor(job);
-  if (scanned === null || roots === null || routing.isPlacedByUser) return null;
+  mayGoWithout: boolean,
+  context: PreparationContext,
+): Promise<AwaitedVariables> {
+  const { environments } = context;
+  const undecided = await environments.undecidedFor(command, roots ?? [command.spec.cwd]);
+  const counting = canStay(command)
+    ? await countingForChoice(command, roots, undecided, context)
+    : await countingForMustLeave(command, roots === null ? [] : undecided, mayGoWithout);
+  if (counting.length === 0) return { variables: [], allowed: [], unanswered: [] };
 
-  const [root = spec.cwd] = roots;
-  const nodes = origin.candidates();
-  const here = nodes.find(({ isSelf }) => isSelf)?.facts;
-  const mayChangePlatform =
-    (terms?.runsAnywhere === true || relaxesPlatformRule(spec.requires)) &&
-    nodes.some(({ facts }) => !sharePlatform(facts, here));
-  const { installPlan, settings, sync } = scanned;
-  const areSkipsAccepted =
-    mayChangePlatform ||
-    sync.clean ||
-    !sync.returns ||
-    track.skipsHere(trackedSpecOf(spec, command.checks)) > 0 ||
-    (await isPytestSilent(command.caller, root));
-  const installs = installPlan.ok ? installPlan.value.map(({ run }) => run) : [];
-  if (installs.length === 0 && !areSkipsAccepted) return null;
+  const members = environments.answers();
+  const { target } = command.spec;
+  const named =
+    target.kind === 'node' ? lookupNode(target.node, context.origin.candidates()) : null;
+  const nodes = named?.ok ? members.filter(({ id }) => id === named.value.id) : members;
 
-  const use = withInstalls(variableUseIn(command), installs, settings.prepare.run !== null);
-  const secrets = await environments.inUse(command, roots, variableNeedsOf(command), {
-    ...use,
-    areSkipsCounted: use.areSkipsCounted && !areSkipsAccepted,
-  });
-  return secrets.length === 0 ? null : stayForSecrets('secret variable', root, secrets);
+  const blocked = nodes.filter(
+    ({ answer }) => !counting.every((one) => answerDecides(answer, one)),
+  );
+  const keepsFromBlocked = (variable: UndecidedVariable): boolean =>
+    blocked.length === 0 || blocked.some(({ answer }) => !answerDecides(answer, variable));
+  const unanswered = members.filter(({ answer }) => answer === undefined);
+  return {
+    variables: counting.filter(keepsFromBlocked),
+    allowed: nodes.filter((node) => !blocked.includes(node)).map(({ id }) => id),
+    unanswered: unanswered.length === members.length ? [] : unanswered.map(({ name }) => name),
+  };
+}
+
+/** Outside of a project nothing can be decided by name, so there only the standing answer counts. */
+async function countingForChoice(
+  command: ExaminedCommand,
+  roots: readonly string[] | null,
+  undecided: readonly UndecidedVariable[],
+  { environments }: PreparationContext,
+): Promise<readonly UndecidedVariable[]> {
+  const ofCommand = onlyLints(command)
+    ? undecided.filter(({ kind }) => kind === 'bundle' || kind === 'skipped file')
+    : undecided;
+  return roots === null
+    ? ofCommand.filter(({ answers }) => answers.length > 0)
+    : environments.withoutUnnamed(command, roots, ofCommand);
+}
+
+/** A path of this machine is of no use to an engine, or to a node that the user has chosen. */
+async function countingForMustLeave(
+  command: ExaminedCommand,
+  undecided: readonly UndecidedVariable[],
+  mayGoWithout: boolean,
+): Promise<readonly UndecidedVariable[]> {
+  const secrets = undecided.filter(({ kind }) => kind !== 'setting');
+  const named = await namedBy(
+    command,
+    secrets.map(({ name }) => name),
+  );
+  const standsForFile = ({ kind, why }: UndecidedVariable): boolean =>
+    why === 'skipped file' && kind !== 'agent key' && !mayGoWithout;
+  return secrets.filter((one) => named.includes(one.name) || standsForFile(one));
 }

@@ -47,6 +47,8 @@ const withInstallRemedy = (notice: string): string => `${notice}. ${INSTALL_REME
 /** A failure does not bring this notice again, since a command that ran here has missed nothing. */
 function whyItRanHere({ keptHereBy }: JobResult, { notShownRecently }: RecordContext): string[] {
   if (keptHereBy === undefined || !getsNotice(keptHereBy)) return [];
+  // `origin-ends.ts` tells each session of these once.
+  if (keptHereBy.kind === 'secret variable') return [];
 
   // That a large folder has grown is no news.
   const withoutSizes = keptHereBy.text.replaceAll(/\b\d[\d.,]*/g, '');

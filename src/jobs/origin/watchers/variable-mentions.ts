@@ -1,7 +1,8 @@
 // Many of a shell's variables are not sent to other nodes, and few of those matter to a command. So
 // only those withheld variables count that the command, its output or its project mention.
-import { dirname } from 'node:path';
+import { dirname, join } from 'node:path';
 import { MIB, RecentMap, wordsIn } from '../../../util/index.ts';
+import { SmallFileReader } from '../../../platform/files/small-file-reader.ts';
 import { nowMs } from '../../../platform/machine-loop.ts';
 import { outputOf, type Program, runProgram } from '../../../platform/run-program.ts';
 
@@ -74,8 +75,8 @@ function hasWord(text: Buffer, word: string): boolean {
   return new RegExp(`(?<!\\w)${word.replaceAll(/\W/g, '.')}(?!\\w)`).test(withoutColours);
 }
 
-/** No build reads prose, or the settings of CI services, editors and coding agents. */
-const SKIPPED_FOR_VARIABLES = [
+/** Prose, and the settings of CI services, editors and coding agents. */
+export const UNREAD_BY_BUILDS = [
   ...wordsIn('*.md *.rst *.adoc .git* .mcp.json .travis.yml Jenkinsfile .goreleaser.*'),
   ...wordsIn('.git* .circleci .buildkite .devcontainer .vscode .idea .claude .codex .cursor').map(
     (folder) => `${folder}/**`,
@@ -94,6 +95,7 @@ export async function namesInProject(
   root: string,
   names: readonly string[],
   searchPath = '',
+  skipped: readonly string[] = UNREAD_BY_BUILDS,
   paths: readonly string[] = WHOLE_PROJECT,
 ): Promise<Mention[] | null> {
   if (paths.length === 0) return [];
@@ -101,13 +103,35 @@ export async function namesInProject(
   // Prints a path, a NUL and a name for each match of a whole word, whatever git's settings are.
   const format = ['-ozw', '--no-line-number', '--no-column', '--no-color'];
   const options = [...format, ...names.flatMap((name) => ['-e', name])];
-  const pathspecs = [...paths.map((path) => `:(literal)${path}`), ...SKIPPED_FOR_VARIABLES];
+  const pathspecs = [...paths.map((path) => `:(literal)${path}`), ...skipped];
   const found = await matchesOf(searchOfSources(root, options, pathspecs, searchPath));
   if (found === null) return null;
   return [...new Set(found.match(/[^\0]+\0.+\n/g))].map((match) => {
     const [path = '', name = ''] = match.trimEnd().split('\0');
     return { name, root, path };
   });
+}
+
+const MAKEFILE = /(?:^|\/)(?:GNUmake|[Mm]ake)file$|\.mk$/;
+/** All from a makefile's first condition to the end of its last one. */
+const CONDITIONAL_PART = /^ *ifn?(?:eq|def)\b.*^ *endif\b/ms;
+
+/** Leaves out the mentions in makefiles that set the variable themselves, such as `SRC = main.c`. */
+export async function inheritingAmong(mentions: readonly Mention[]): Promise<Mention[]> {
+  const reader = new SmallFileReader();
+  const isSet = async ({ name, root, path }: Mention): Promise<boolean> =>
+    MAKEFILE.test(path) && setsItself((await reader.text(join(root, path))) ?? '', name);
+  const areSet = await Promise.all(mentions.map(isSet));
+  return mentions.filter((_, at) => !areSet[at]);
+}
+
+/** `SRC ?= a`, `SRC := $(SRC) a`, a condition on it and a recipe's `$$SRC` all see the shell's value. */
+function setsItself(makefile: string, name: string): boolean {
+  const word = RegExp.escape(name);
+  const sets = String.raw`^(?:(?:export|override) +)*${word}[ \t]*:*=`;
+  const inherits = String.raw`(?:${sets}.*|^\s*if.*|\$\$\{?)\b${word}\b`;
+  const isAlwaysSet = new RegExp(sets, 'm').test(makefile.replace(CONDITIONAL_PART, ''));
+  return isAlwaysSet && !new RegExp(inherits, 'm').test(makefile);
 }
 
 /** The exit code of `git grep` that has searched all, and found nothing. */
@@ -144,24 +168,26 @@ export class CurrentSources {
   async namesIn(
     root: string,
     names: readonly string[],
-    searchPath = '',
+    searchPath: string,
+    skipped: readonly string[],
   ): Promise<Mention[] | null> {
-    const key = [root, ...names].join('\0');
+    const key = [root, ...skipped, ...names].join('\0');
     const earlier = this.#baselines.get(key);
     if (earlier !== undefined && nowMs() < earlier.untilMs) {
       const changed = await changedSince(earlier.commit, root, searchPath);
       const paths = changed && [...new Set([...earlier.pathsToSearch, ...changed])];
-      if (paths !== null) return namesInProject(root, names, searchPath, paths);
+      if (paths !== null) return namesInProject(root, names, searchPath, skipped, paths);
     }
 
     // Without a commit, or with very many changes, each search has to read all sources.
     const head = await outputOf(gitIn(root, ['rev-parse', '--verify', 'HEAD'], searchPath));
     const commit = head?.trim();
     const changed = commit === undefined ? null : await changedSince(commit, root, searchPath);
-    if (commit === undefined || changed === null) return namesInProject(root, names, searchPath);
+    if (commit === undefined || changed === null)
+      return namesInProject(root, names, searchPath, skipped);
 
     const options = ['-lzw', ...names.flatMap((name) => ['-e', name])];
-    const pathspecs = [...WHOLE_PROJECT, ...SKIPPED_FOR_VARIABLES];
+    const pathspecs = [...WHOLE_PROJECT, ...skipped];
     const withNames = pathsIn(
       await matchesOf(searchOfSources(root, options, pathspecs, searchPath)),
     );
@@ -170,7 +196,7 @@ export class CurrentSources {
     // A file that is changed now may have a name again once it is as in the commit.
     const pathsToSearch = [...withNames, ...changed];
     this.#baselines.set(key, { commit, pathsToSearch, untilMs: nowMs() + BASELINE_MS });
-    return namesInProject(root, names, searchPath, withNames);
+    return namesInProject(root, names, searchPath, skipped, withNames);
   }
 }
 

@@ -135,12 +135,14 @@ function snapshotReasons({ isSelf, name }: Candidate, request: PlacementRequest)
 /** The reasons against sending the project's files to the node. This node has them already. */
 function filesReasons(node: Candidate, request: PlacementRequest): Reason[] {
   if (node.isSelf) return [];
-  const { workspace, reasonToStay } = request;
+  const { workspace, reasonToStay, onlyAnswered } = request;
   const isChosenByMeshwork = isAutomatic(request) && !isUserPlaced(request);
   const reasons: Reason[] = [];
 
   const whyUnsendable = workspace?.refusedBy?.(node.id) ?? null;
   if (whyUnsendable !== null) reasons.push(reasonOf(whyUnsendable.code, whyUnsendable.text));
+  if (onlyAnswered?.nodes.includes(node.id) === false)
+    reasons.push(asObjection(onlyAnswered.reason));
 
   if (reasonToStay !== undefined && (isChosenByMeshwork || effectsOf(reasonToStay).bindsNamed))
     reasons.push(asObjection(reasonToStay));

@@ -201,8 +201,10 @@ function placeAutomatically(
   const ranked = toRankedCandidates(scored, self, request, context, expected, sentenceFor).map(
     (node) => (node.id === timing?.on.node.id ? { ...node, times: timing.of.node.id } : node),
   );
-  const { keptHereBy } = choice;
-  const lockAdvice = staysForInstall(choice, assessed) ? request.workspace?.lockAdvice : undefined;
+  const staysFor = (code: Reason['code']): boolean => staysOnlyFor(code, choice, assessed);
+  const keptHereBy =
+    choice.keptHereBy ?? (staysFor('secrets') ? request.onlyAnswered?.reason : undefined);
+  const lockAdvice = staysFor('needs_prepare') ? request.workspace?.lockAdvice : undefined;
   const upgradeAdvice = upgradeAdviceFor(choice, assessed);
   const ordered = ranked.map((node) => ({
     ...node,
@@ -221,12 +223,16 @@ function placeAutomatically(
   };
 }
 
-/** Whether the job can't leave, but could if some node were able to install its dependencies. */
-function staysForInstall(choice: Choice, assessed: readonly Assessment[]): boolean {
+/** Whether the job can't leave, although some node has only reasons of this code against it. */
+function staysOnlyFor(
+  code: Reason['code'],
+  choice: Choice,
+  assessed: readonly Assessment[],
+): boolean {
   if (!lacksOtherNodes(choice)) return false;
   return assessed
     .map(reasonsOf)
-    .some((reasons) => reasons.length > 0 && reasons.every(({ code }) => code === 'needs_prepare'));
+    .some((reasons) => reasons.length > 0 && reasons.every((one) => one.code === code));
 }
 
 const lacksOtherNodes = ({ nodes, explanation }: Choice): boolean =>

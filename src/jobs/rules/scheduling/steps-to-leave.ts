@@ -54,7 +54,7 @@ function stepsFor(
   rejection: Rejection,
   nodes: readonly NodeView[],
 ): (string | null)[] {
-  const { reasonToStay: stays } = request;
+  const stays = request.reasonToStay ?? request.onlyAnswered?.reason;
   const setting = request.workspace?.routeSetting;
 
   const isInstallable = ({ tool }: Reason): boolean =>

@@ -71,14 +71,14 @@ const NOTHING_TO_NOTE = {
 
 export class Installs {
   readonly #files: Pick<ExecutorFiles, 'readInstall'>;
-  readonly #secrets: Pick<SecretDecisions, 'variablesOf'>;
+  readonly #secrets: Pick<SecretDecisions, 'variablesOf' | 'answerFor'>;
   readonly #pastComparisons = new RecentMap<string, Map<NodeId, PastComparison>>(PROJECTS_MAX);
   /** By `#failureKeys`, so that two shells with different variables do not try in turns. */
   readonly #failures = new RecentMap<string, { text: string; untilMs: number }>(FAILURES_MAX);
 
   constructor(
     files: Pick<ExecutorFiles, 'readInstall'>,
-    secrets: Pick<SecretDecisions, 'variablesOf'>,
+    secrets: Pick<SecretDecisions, 'variablesOf' | 'answerFor'>,
   ) {
     this.#files = files;
     this.#secrets = secrets;
@@ -179,7 +179,8 @@ export class Installs {
     const { project, installPlan, sync, scan } = job;
     const steps = stepsBeforeCommand(job, installPlan.ok ? installPlan.value : []);
     const variables = job.sentVariables?.();
-    const secrets = [scan.secrets, scan.typedInclude, this.#secrets.variablesOf(project.root)];
+    const ofVariables = [this.#secrets.variablesOf(project.root), this.#secrets.answerFor(node)];
+    const secrets = [scan.secrets, scan.typedInclude, ofVariables];
     const files = [changeStamp, await scriptsOfInstall(project.root, steps)];
     const slow = fingerprintOf([project.key, node, files, steps, sync.clean, secrets]);
     return { quick: fingerprintOf([slow, variables]), slow };

@@ -52,7 +52,7 @@ it.each([
   const filter = new EnvironmentFilter({
     ...fakeNode({ self: () => 'here', hasThisPlatform: () => true }),
     projects: { placeOf: () => null },
-    secrets: { variablesOf: () => ({}), skippingAround: () => [] },
+    secrets: { variablesOf: () => ({}), skippingAround: () => [], answerFor: () => undefined },
   });
   for (const job of ['first', 'second'] as JobId[]) {
     const submitted = {

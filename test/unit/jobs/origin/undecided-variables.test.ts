@@ -2,16 +2,13 @@ import { randomBytes } from 'node:crypto';
 import { rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { callsOf } from '../../../../src/commands/index.ts';
-import { walkCommand } from '../../../../src/commands/rules/shell/command-walk.ts';
+import {
+  answerDecides,
+  asSecret,
+} from '../../../../src/commands/rules/environment/undecided-variables.ts';
 import type { SecretDecision } from '../../../../src/commands/rules/secrets/secret-files.ts';
 import { stayForSecrets } from '../../../../src/commands/rules/secrets/undecided-secrets.ts';
-import {
-  EnvironmentFilter,
-  type VariableNeeds,
-} from '../../../../src/jobs/origin/sent-environment.ts';
-import { variableUseOf } from '../../../../src/jobs/origin/variable-use.ts';
-import { SmallFileReader } from '../../../../src/platform/files/small-file-reader.ts';
+import { EnvironmentFilter } from '../../../../src/jobs/origin/sent-environment.ts';
 import type { JobSpec } from '../../../../src/protocol/jobs/job-spec.ts';
 import type { JobId, NodeId } from '../../../../src/util/ids.ts';
 import { gitEnvironment, gitRunner } from '../../../fixtures/git-repositories.ts';
@@ -31,14 +28,18 @@ interface Setting {
   /** What a skipped `.envrc` holds. */
   readonly skipped?: string;
   readonly ofPam?: readonly string[];
-  readonly kinds?: VariableNeeds;
-  readonly areSkipsCounted?: boolean;
+  /** The standing answer for the only other node. */
+  readonly answer?: SecretDecision;
 }
 
 const folder = temporaryFolders();
+const THERE = 'there' as NodeId;
 const KEY = { MAPS_KEY: 'hush' };
-const USES_KEY = 'show(process.env.MAPS_KEY);';
 const SEND_KEY = '`meshwork secrets send MAPS_KEY`';
+const ANSWER = '`meshwork secrets send --variables`';
+const AGENTS_KEY = { ANTHROPIC_API_KEY: 'hush' };
+const USES_KEY = 'show(process.env.ANTHROPIC_API_KEY);';
+const SKIP_KEY = '`meshwork secrets skip ANTHROPIC_API_KEY`';
 const DATA = { DATA_DIR: '/var/somebody/data' };
 const SKIP_DATA = '. `meshwork secrets skip DATA_DIR` lets commands run elsewhere without it';
 const manyVariables = (count: number): Texts =>
@@ -72,7 +73,6 @@ const FULL_SHELL = {
 
 /** A repository in which these files are committed. */
 function projectWith(setting: Setting) {
-  const { kinds = ['bundle', 'secret', 'setting', 'skipped file'] } = setting;
   const { files, environment = KEY, login, decisions = {}, spec, line = 'make' } = setting;
   const root = folder();
   const git = (...args: string[]): string => gitRunner(gitEnvironment(root))(root, ...args);
@@ -86,7 +86,12 @@ function projectWith(setting: Setting) {
   writeTree(root, { '.git/info/exclude': '.envrc\n.dev.vars', '.envrc': setting.skipped ?? '' });
   const skipping = { root, otherWorkTrees: [], decisions: { '.envrc': 'skip' } } as const;
 
-  const node = fakeNode({ self: () => 'here', hasThisPlatform: () => true });
+  const node = fakeNode({
+    self: () => 'here',
+    hasThisPlatform: () => true,
+    nameIfKnown: () => 'tower',
+    mesh: () => ({ trust: { members: new Map([[THERE, { node: THERE, roles: ['run'] }]]) } }),
+  });
   const filter = new EnvironmentFilter({
     ...node,
     login: {
@@ -95,19 +100,18 @@ function projectWith(setting: Setting) {
       env: { PATH: process.env['PATH'] ?? '', ...login },
     },
     projects: { placeOf: () => null },
-    secrets: { variablesOf: () => decisions, skippingAround: () => [skipping] },
+    secrets: {
+      variablesOf: () => decisions,
+      skippingAround: () => [skipping],
+      answerFor: () => setting.answer,
+    },
   });
   let jobs = 0;
-  const variableUse = async () => {
-    const { invocations } = walkCommand({ kind: 'line', line }, { env: {}, scripts: () => null });
-    const calls = await callsOf(invocations, root, new SmallFileReader());
-    return variableUseOf(calls, setting.areSkipsCounted === true);
-  };
   const nextJob = () => ({
     job: `job${++jobs}` as JobId,
     spec: lineSpec(line, { cwd: root, ...spec }),
     environment,
-    prepared: { isCheckOrBuild: true },
+    prepared: { isCheckOrBuild: true, mustLeave: true },
   });
   return {
     root,
@@ -117,14 +121,23 @@ function projectWith(setting: Setting) {
     whyStay: async (sent = root, more: Texts = {}) => {
       const job = { ...nextJob(), environment: { ...environment, ...more } };
       await filter.readSkippedFiles(job);
-      const inUse = await filter.inUse(job, [sent], kinds, await variableUse());
-      return inUse.length === 0 ? null : stayForSecrets('secret variable', sent, inUse).text;
+      const counting = await filter.withoutUnnamed(
+        job,
+        [sent],
+        await filter.undecidedFor(job, [sent]),
+      );
+      const secrets = counting.filter((one) => !answerDecides(setting.answer, one)).map(asSecret);
+      return secrets.length === 0 ? null : stayForSecrets('secret variable', sent, secrets).text;
     },
     listed: (toSkip: readonly string[] = []) =>
       filter.undecidedIn(root, { cwd: root, env: {} }, environment, toSkip),
-    noticesOnNamedNode: async () => {
-      const prepared = { isCheckOrBuild: true, variableUse: await variableUse() };
-      const sent = filter.forNode('there' as NodeId, { ...nextJob(), prepared });
+    sent: async () => {
+      const job = nextJob();
+      await filter.readSkippedFiles(job);
+      return filter.forNode(THERE, job);
+    },
+    noticesOnNamedNode: async (prepared = nextJob().prepared) => {
+      const sent = filter.forNode(THERE, { ...nextJob(), prepared });
       await sent?.searchProject?.(false);
       return sent?.notices({ hasFailed: false });
     },
@@ -133,56 +146,48 @@ function projectWith(setting: Setting) {
 type Project = ReturnType<typeof projectWith>;
 
 describe('what keeps a command here', () => {
-  const files = { 'src/main.js': USES_KEY };
+  const files = { 'src/main.js': 'show(process.env.MAPS_KEY);' };
 
   it.each<Setting & { what: string; remedy: string }>([
-    { what: 'a secret that a source names', files, remedy: SEND_KEY },
+    { what: 'a secret that nothing names', remedy: ANSWER },
     {
-      what: 'a URL with a password that a source names in small letters, as for pydantic',
-      files: { 'config.py': 'database_url: str = "sqlite:///dev.db"' },
+      what: 'a URL with a password that nothing names',
       environment: { DATABASE_URL: 'postgres://ada:hush@db.example.invalid/app' },
-      line: 'pytest',
-      areSkipsCounted: true,
-      remedy: '`meshwork secrets send DATABASE_URL`',
+      remedy: ANSWER,
     },
+    { what: 'a secret that the login sets, too', login: KEY, remedy: ANSWER },
     {
-      what: 'a secret of a script that the makefile calls while it is read',
-      files: {
-        Makefile: '$(shell scripts/genkey.sh)\napp: a.c\n\tcc -o app a.c\n',
-        'scripts/genkey.sh': 'echo "$MAPS_KEY" > key.h',
-      },
-      remedy: SEND_KEY,
-    },
-    {
-      what: 'a secret of a template that envsubst fills in',
-      files: {
-        Makefile: 'config.h: config.h.example\n\tenvsubst < config.h.example > config.h\n',
-        'config.h.example': '#define KEY "${MAPS_KEY}"',
-      },
-      remedy: SEND_KEY,
-    },
-    {
-      what: 'a secret of a template that its own script fills in',
-      files: {
-        Makefile: 'config.h:\n\tpython3 fill.py\n',
-        'fill.py': 'print(os.path.expandvars(open("config.h.example").read()))',
-        'config.h.example': '#define KEY "${MAPS_KEY}"',
-      },
-      remedy: SEND_KEY,
-    },
-    { what: 'a secret that its words name', line: 'make KEY=$MAPS_KEY', remedy: SEND_KEY },
-    {
-      what: 'a secret for a bundle, even if it only lints',
-      environment: { VITE_MAPS_KEY: 'hush' },
-      kinds: ['bundle'],
-      remedy: '`meshwork secrets send VITE_MAPS_KEY`',
-    },
-    { what: 'a secret that the login sets, too', files, login: KEY, remedy: SEND_KEY },
-    {
-      what: 'a secret with small letters',
-      line: 'echo $maps_key',
-      environment: { maps_key: 'hush' },
+      what: 'a secret with small letters, for a skipped file',
+      environment: { maps_key: 'hush-hush' },
+      skipped: 'maps_key=1',
       remedy: "`meshwork secrets send '$maps_key'`",
+    },
+    {
+      what: 'a secret that a skipped file sets, after a standing `send`',
+      environment: { MAPS_KEY: 'hush-hush' },
+      skipped: 'MAPS_KEY=1',
+      answer: 'send',
+      remedy: SEND_KEY,
+    },
+    {
+      what: "a bundler's secret, after a standing `skip`",
+      environment: { REACT_APP_MAPS_KEY: 'hush' },
+      answer: 'skip',
+      remedy: '`meshwork secrets send REACT_APP_MAPS_KEY`',
+    },
+    {
+      what: "an agent's key that a source names, after a standing `send`",
+      files: { 'src/main.js': USES_KEY },
+      environment: AGENTS_KEY,
+      answer: 'send',
+      remedy: SKIP_KEY,
+    },
+    {
+      what: 'a path outside the project that a source names, after a standing `skip`',
+      files: { 'src/main.js': 'process.env.DATA_DIR' },
+      environment: DATA,
+      answer: 'skip',
+      remedy: SKIP_DATA,
     },
     {
       what: 'a secret for a bundle, which only a dependency may name',
@@ -220,10 +225,10 @@ describe('what keeps a command here', () => {
       remedy: '. `meshwork secrets skip MAPS_KEY` lets commands run elsewhere without it',
     },
     {
-      what: 'a secret and a path, about which one command decides',
+      what: 'a secret and a path, and is told how to decide each',
       line: 'make $DATA_DIR $MAPS_KEY',
       environment: { ...KEY, ...DATA },
-      remedy: '`meshwork secrets skip DATA_DIR MAPS_KEY`',
+      remedy: `\`meshwork secrets skip DATA_DIR\` lets commands run elsewhere without DATA_DIR. For all projects, ${ANSWER}`,
     },
     {
       what: 'the 4,097th variable',
@@ -232,34 +237,32 @@ describe('what keeps a command here', () => {
       remedy: '`meshwork secrets skip LAST`',
     },
     {
-      what: 'any secret if its sources cannot be searched',
+      what: "an agent's key if its sources cannot be searched",
+      environment: AGENTS_KEY,
       login: { PATH: '/no-such-folder' },
-      remedy: `failed). ${SEND_KEY}`,
+      remedy: SKIP_KEY,
     },
   ])('a command stays here for $what', async ({ remedy, ...setting }) => {
     expect(await projectWith(setting).whyStay()).toContain(remedy);
   });
 
   it.each<Setting & { what: string }>([
+    { what: 'a secret after a standing `send`', files, answer: 'send' },
+    { what: 'a secret after a standing `skip`', files, answer: 'skip' },
     {
-      what: 'a secret of a template that only git and another task name',
-      files: {
-        Makefile: 'app: a.c\n\tcc -o app a.c\nsetup:\n\tcp .env.example .env\n',
-        'package.json': '{"scripts": {"setup": "cp .env.example .env"}}',
-        '.gitignore': '!.env.example',
-        '.env.example': 'MAPS_KEY=',
-      },
+      what: "a bundler's secret after a standing `send`",
+      environment: { VITE_MAPS_KEY: 'hush' },
+      answer: 'send',
     },
-    { what: 'a secret that nothing names', files: { 'src/main.js': 'OTHER_MAPS_KEY' } },
-    { what: 'a secret that a source names, if it only lints', files, kinds: ['bundle'] },
+    { what: "an agent's key that nothing names", environment: AGENTS_KEY },
+    {
+      what: 'a secret path that nothing names',
+      environment: { MAPS_KEY: '/var/somebody/key.pem' },
+    },
     { what: 'a secret that may be sent', files, decisions: { MAPS_KEY: 'send' } },
     { what: 'a secret that is to be left out', files, decisions: { MAPS_KEY: 'skip' } },
     { what: 'a secret that `--env` sends', files, spec: { env: KEY } },
     { what: 'a variable for a bundle that is sent', environment: { VITE_TITLE: 'Shop' } },
-    {
-      what: 'a secret that only prose and workflows name',
-      files: { 'README.md': USES_KEY, '.github/workflows/ci.yml': USES_KEY },
-    },
     { what: 'a path that nothing names', environment: DATA },
     {
       what: 'a path that is to be left out',
@@ -292,7 +295,7 @@ describe('what keeps a command here', () => {
   });
 
   it('a command may leave with a path in the project, which its shell has entered by a link', async () => {
-    const { root, whyStay } = projectWith({ line: 'make $DATA_DIR' });
+    const { root, whyStay } = projectWith({ line: 'make $DATA_DIR', environment: {} });
     const link = join(folder(), 'link');
     symlinkSync(root, link);
     expect(await whyStay(root, { PWD: link, DATA_DIR: join(link, 'data') })).toBeNull();
@@ -319,150 +322,112 @@ describe('what keeps a command here', () => {
   });
 });
 
-describe('the file that names a secret', () => {
-  const tests = { line: 'npx vitest run', areSkipsCounted: true };
+describe('what a node is sent', () => {
+  const environment = {
+    ...KEY,
+    ...AGENTS_KEY,
+    CLAUDE_CODE_OAUTH_TOKEN: 'hush',
+    A_KEY: '/var/somebody/a',
+  };
 
-  it.each([
-    'src/maps.test.ts',
-    'tests/helpers.py',
-    'maps_test.go',
-    'internal/testutil/maps.go',
-    'src/MapsTest.java',
-    'spec/support/maps.rb',
-    'conftest.py',
-    'vite.config.ts',
-    'pyproject.toml',
-    'build.rs',
-  ])('keeps tests here if it is %s', async (path) => {
-    expect(await projectWith({ ...tests, files: { [path]: USES_KEY } }).whyStay()).toContain(
-      SEND_KEY,
-    );
+  it.each<Setting & { when: string; names: string[] }>([
+    { when: 'without an answer', names: [] },
+    { when: 'after a standing `skip`', answer: 'skip', names: [] },
+    { when: 'after a standing `send`', answer: 'send', names: ['MAPS_KEY'] },
+    {
+      when: "after a standing `send` and the project's `skip`",
+      answer: 'send',
+      decisions: { MAPS_KEY: 'skip' },
+      names: [],
+    },
+    {
+      when: "after a standing `skip` and the project's `send`",
+      answer: 'skip',
+      decisions: { MAPS_KEY: 'send' },
+      names: ['MAPS_KEY'],
+    },
+    {
+      when: 'after a standing `send` if a skipped file sets it',
+      answer: 'send',
+      environment: { MAPS_KEY: 'hush-hush' },
+      skipped: 'MAPS_KEY=1',
+      names: [],
+    },
+  ])('a node gets the secrets $names $when', async ({ names, ...setting }) => {
+    expect(await projectWith({ environment, ...setting }).sent()).toMatchObject({
+      names,
+      secretNames: names,
+    });
   });
 
-  it.each([
-    'src/maps.ts',
-    'src/latest.go',
-    'compose.yaml',
-    'scripts/release.sh',
-    '.npmrc',
-    '.env.example',
-  ])('lets tests leave without a notice if it is %s', async (path) => {
-    const project = projectWith({ ...tests, files: { [path]: USES_KEY } });
-    expect(await project.whyStay()).toBeNull();
-    expect(await project.noticesOnNamedNode()).toEqual([]);
+  it('a secret counts as withheld after a standing `skip`, so that a failure which prints it is tried here', async () => {
+    const sent = await projectWith({ answer: 'skip' }).sent();
+    expect(sent?.withheld?.()).toEqual(['MAPS_KEY']);
   });
 
-  it.each<Setting & { what: string }>([
-    { what: 'has inline tests', ...tests, files: { 'src/maps.rs': `${USES_KEY}\n#[cfg(test)]` } },
-    {
-      what: 'is a script of the line',
-      line: 'node scripts/maps.js',
-      files: { 'scripts/maps.js': USES_KEY },
-    },
-    {
-      what: 'is a script that CMake calls',
-      files: { 'scripts/stamp.sh': USES_KEY, 'CMakeLists.txt': 'COMMAND scripts/stamp.sh' },
-    },
-    {
-      what: 'is a script that a bundler imports',
-      files: { 'scripts/maps.js': USES_KEY, 'vite.config.js': "import './scripts/maps';" },
-    },
-    { what: 'is a template that a build fills in', files: { 'config.h.template': USES_KEY } },
-    { what: 'is a makefile that only has a default', files: { Makefile: 'MAPS_KEY ?= none' } },
-    { what: 'is a makefile that adds to it', files: { Makefile: 'MAPS_KEY := $(MAPS_KEY)-a' } },
-    {
-      what: 'is a makefile that asks for it',
-      files: { Makefile: 'ifndef MAPS_KEY\nMAPS_KEY = a\nendif' },
-    },
-    {
-      what: 'is a makefile that sets it only under a condition',
-      files: { Makefile: 'ifdef CI\nMAPS_KEY = a\nendif\napp:\n\tcc $(MAPS_KEY)' },
-    },
-    {
-      what: 'has it in a prerequisite',
-      files: { Makefile: 'app: keys\nkeys:\n\techo $(MAPS_KEY) > k\n' },
-    },
-    {
-      what: 'has it behind a computed name',
-      files: { Makefile: 'all: $(basename $(wildcard *.c))\napp: app.c\n\tcc $(MAPS_KEY) $<\n' },
-    },
-    {
-      what: 'has it behind a computed name, whose sources are in a variable',
-      files: { Makefile: 'all: $(basename $(wildcard *.c))\napp: $(OBJ)\n\tcc $(MAPS_KEY) $^\n' },
-    },
-    {
-      what: 'is a makefile that includes another value only under a condition',
-      files: {
-        Makefile: 'ifdef CI\ninclude ci.mk\nendif\nall:\n\tcc $(MAPS_KEY)\n',
-        'ci.mk': 'MAPS_KEY = dummy\n',
-      },
-    },
-    {
-      what: 'is a script of npm, which a build of another tool may start',
-      line: 'cargo build',
-      files: { 'package.json': '{"scripts": {"stamp": "echo $MAPS_KEY > key.txt"}}' },
-    },
-    {
-      what: 'is a script that such a script of npm calls',
-      line: 'cargo build',
-      files: {
-        'package.json': '{"scripts": {"build": "node scripts/set-env.js"}}',
-        'scripts/set-env.js': USES_KEY,
-      },
-    },
-    {
-      what: 'is a script that a loop calls',
-      files: {
-        Makefile: 'all:\n\tfor s in scripts/*.sh; do sh $$s; done\n',
-        'scripts/genkey.sh': USES_KEY,
-      },
-    },
-    {
-      what: 'is a script that is imported by its folder',
-      files: { 'scripts/env/index.js': USES_KEY, 'build.js': "require('./scripts/env');" },
-    },
-    {
-      what: 'is named like a release, and is imported without its extension',
-      files: { 'scripts/release.js': USES_KEY, 'build.js': "require('./scripts/release');" },
-    },
-    {
-      what: 'is named like a release, and is imported by its neighbour',
-      files: { 'tools/upload.ts': USES_KEY, 'tools/bundle.ts': "import './upload';" },
-    },
-    {
-      what: 'is named like a release, and is imported by Python',
-      files: { 'tools/release.py': USES_KEY, 'tools/stamp.py': 'from release import KEY' },
-    },
-  ])('keeps a command here if it $what', async (setting) => {
-    expect(await projectWith(setting).whyStay()).toContain(SEND_KEY);
+  it('each check on a named node without an answer is told the names and both answers', async () => {
+    const project = projectWith({});
+    const told = [
+      expect.stringMatching(/MAPS_KEY.*send --variables --to tower.*skip --variables --to tower/),
+    ];
+    expect(await project.noticesOnNamedNode()).toEqual(told);
+    expect(await project.noticesOnNamedNode()).toEqual(told);
   });
 
-  it.each(['lineNumber', 'column'])('is found if the repository sets grep.%s', async (option) => {
-    const { git, whyStay } = projectWith({ files: { 'src/maps.c': USES_KEY } });
-    git('config', `grep.${option}`, 'true');
-    expect(await whyStay()).toContain(SEND_KEY);
+  it('only the first linter on a node without an answer is told so', async () => {
+    const project = projectWith({});
+    const linter = { isCheckOrBuild: true, mustLeave: false };
+    expect(await project.noticesOnNamedNode(linter)).toHaveLength(1);
+    expect(await project.noticesOnNamedNode(linter)).toEqual([]);
   });
 
-  it.each<Setting & { what: string }>([
-    {
-      what: 'a makefile that sets it',
-      files: { Makefile: 'MAPS_KEY = a\napp:\n\tcc $(MAPS_KEY)' },
-    },
-    {
-      what: 'a release script',
-      files: { 'scripts/release.js': USES_KEY, 'src/main.js': 'release()' },
-    },
-    { what: 'a template', files: { '.env.example': USES_KEY } },
-  ])('lets a build leave if it is $what', async (setting) => {
-    expect(await projectWith(setting).whyStay()).toBeNull();
+  it('a command gets no notice about secrets after a standing `skip`', async () => {
+    expect(await projectWith({ answer: 'skip' }).noticesOnNamedNode()).toEqual([]);
+  });
+
+  it('a secret that the standing answers cover is not listed as undecided', async () => {
+    expect(await projectWith({ answer: 'skip' }).listed()).toEqual([]);
   });
 });
 
-it("an agent's key is listed, since it may keep a command here", async () => {
-  const environment = { ANTHROPIC_API_KEY: 'hush' };
-  expect(await projectWith({ environment }).listed()).toMatchObject([
-    { name: 'ANTHROPIC_API_KEY' },
-  ]);
+describe("the source that names an agent's key", () => {
+  const whyStayWith = (files: Texts) => projectWith({ environment: AGENTS_KEY, files }).whyStay();
+
+  it.each(['src/main.js', 'scripts/release.sh', '.env.example', 'README.md'])(
+    'keeps a command here if it is %s',
+    async (path) => {
+      expect(await whyStayWith({ [path]: USES_KEY })).toContain(SKIP_KEY);
+    },
+  );
+
+  it.each([
+    { what: 'only has a default', text: 'KEY ?= none' },
+    { what: 'adds to it', text: 'KEY := $(KEY)-a' },
+    { what: 'asks for it', text: 'ifndef KEY\nKEY = a\nendif' },
+    { what: 'sets it only under a condition', text: 'ifdef CI\nKEY = a\nendif\napp:\n\tcc $(KEY)' },
+  ])('keeps a command here if it is a makefile that $what', async ({ text }) => {
+    const Makefile = text.replaceAll('KEY', 'ANTHROPIC_API_KEY');
+    expect(await whyStayWith({ Makefile })).toContain(SKIP_KEY);
+  });
+
+  it('lets a command leave if it is a makefile that sets the variable itself', async () => {
+    const Makefile = 'ANTHROPIC_API_KEY = a\napp:\n\tcc $(ANTHROPIC_API_KEY)';
+    expect(await whyStayWith({ Makefile })).toBeNull();
+  });
+
+  it.each(['lineNumber', 'column'])('is found if the repository sets grep.%s', async (option) => {
+    const files = { 'src/maps.c': USES_KEY };
+    const { git, whyStay } = projectWith({ environment: AGENTS_KEY, files });
+    git('config', `grep.${option}`, 'true');
+    expect(await whyStay()).toContain(SKIP_KEY);
+  });
+
+  it('makes the key one to decide about', async () => {
+    const project = projectWith({ environment: AGENTS_KEY });
+    expect(await project.listed()).toEqual([]);
+    project.write({ 'src/main.js': USES_KEY });
+    expect(await project.listed()).toMatchObject([{ name: 'ANTHROPIC_API_KEY' }]);
+  });
 });
 
 const DRAWN = randomBytes(12).toString('hex');
@@ -470,7 +435,7 @@ const DRAWN = randomBytes(12).toString('hex');
 describe('a variable that a skipped file sets', () => {
   const skipped = 'export SHOP=$(pass show shop)';
   const whyStayWith = (value: string): Promise<string | null> => {
-    const { root, whyStay } = projectWith({ skipped });
+    const { root, whyStay } = projectWith({ skipped, answer: 'skip' });
     return whyStay(root, { SHOP: value.replaceAll('ROOT', root).replace('DRAWN', DRAWN) });
   };
 
@@ -508,7 +473,7 @@ describe('a variable that a skipped file sets', () => {
   });
 
   it('needs no decision as a path in the project, which the shell has entered by a link', async () => {
-    const { root, whyStay } = projectWith({ skipped });
+    const { root, whyStay } = projectWith({ skipped, answer: 'skip' });
     const link = join(folder(), 'link');
     symlinkSync(root, link);
     expect(await whyStay(root, { PWD: link, SHOP: join(link, 'src') })).toBeNull();
@@ -522,7 +487,7 @@ describe('a variable that a skipped file sets', () => {
   });
 
   it('is listed before its file is skipped, if the caller asks what would follow', async () => {
-    const project = projectWith({ environment: { SHOP: DRAWN } });
+    const project = projectWith({ environment: { SHOP: 'corner-shop' } });
     project.write({ '.dev.vars': 'SHOP=older-value' });
     expect(await project.listed()).toEqual([]);
     expect(await project.listed(['.dev.vars'])).toMatchObject([
@@ -531,7 +496,7 @@ describe('a variable that a skipped file sets', () => {
   });
 
   it('counts in a skipped folder only if its file is a secret, by its name or by what it holds', async () => {
-    const project = projectWith({ environment: { SHOP: DRAWN, REGION: 'eu-central-1' } });
+    const project = projectWith({ environment: { SHOP: 'corner-shop', REGION: 'eu-central-1' } });
     project.write({
       'config/.dev.vars': `SHOP=older-value\nSHOP_TOKEN=1a2${DRAWN}`,
       'config/shop.yml': 'REGION: eu-west-1',
@@ -544,68 +509,15 @@ describe('a URL with a password', () => {
   const url = `https://me:${DRAWN}@packages.example.org/simple`;
   const environment = { PIP_INDEX_URL: url };
   const proxy = { environment: { https_proxy: url }, login: { https_proxy: url } };
-  const SEND_URL = '`meshwork secrets send PIP_INDEX_URL`';
-
-  const line = 'python3 -m pip install -e .';
-
-  it.each<Setting & { name: string; where: string }>([
-    { name: 'PIP_INDEX_URL', where: 'for pip', line },
-    { name: 'PIP_INDEX_URL', where: 'for a recipe with pip', files: { Makefile: `a:\n\t${line}` } },
-    { name: 'UV_INDEX_URL', where: 'for uv', line: 'uv run pytest' },
-    {
-      name: 'DATABASE_URL',
-      where: 'with Rails',
-      line: 'rspec',
-      files: { 'config/database.yml': '' },
-    },
-    { name: 'DATABASE_URL', where: 'with Django', line: 'pytest', files: { 'manage.py': '' } },
-    {
-      name: 'DATABASE_URL',
-      where: 'with Django in a folder',
-      line: 'pytest',
-      files: { 'src/manage.py': 'os.environ.setdefault("DJANGO_SETTINGS_MODULE", "app.settings")' },
-    },
-    {
-      name: 'APP_DB_URL',
-      where: 'with any field of pydantic',
-      line: 'pytest',
-      files: { 'config.py': 'class Settings(BaseSettings):\n  env_prefix = "APP_"\n  db_url = ""' },
-    },
-    {
-      name: 'APP_DATABASE_URL',
-      where: 'with a prefix of pydantic',
-      line: 'pytest',
-      files: {
-        'config.py': 'class Settings(BaseSettings):\n  env_prefix = "APP_"\n  database_url = ""',
-      },
-    },
-    {
-      name: 'DATABASE_URL',
-      where: 'with Prisma',
-      files: { 'db/schema.prisma': 'env("DATABASE_URL")' },
-    },
-    { name: 'https_proxy', where: 'for any tool' },
-  ])('in $name keeps a command here unnamed $where', async ({ name, ...setting }) => {
-    expect(await projectWith({ ...setting, environment: { [name]: url } }).whyStay()).toContain(
-      name,
-    );
-  });
-
-  it('neither keeps a command here nor gets a notice, if no source names it and no tool reads it', async () => {
-    const project = projectWith({ environment: { ...environment, DATABASE_URL: url } });
-    expect(await project.whyStay()).toBeNull();
-    expect(await project.noticesOnNamedNode()).toEqual([]);
-  });
-
   it('is listed with that cause', async () => {
     expect(await projectWith({ environment }).listed()).toMatchObject([
-      { name: 'PIP_INDEX_URL', why: 'password in url' },
+      { name: 'PIP_INDEX_URL', why: 'value' },
     ]);
   });
 
   it('is named to a command on a named node', async () => {
-    expect(await projectWith({ environment, line }).noticesOnNamedNode()).toEqual([
-      expect.stringContaining(SEND_URL),
+    expect(await projectWith({ environment }).noticesOnNamedNode()).toEqual([
+      expect.stringContaining('`meshwork secrets send PIP_INDEX_URL`'),
     ]);
   });
 
@@ -630,6 +542,8 @@ it('the advice on undecided secrets writes their names as a shell needs them', (
 });
 
 describe('after an earlier search', () => {
+  const environment = AGENTS_KEY;
+
   it.each<{ how: string; change: (project: Project) => void }>([
     { how: 'an edit', change: ({ write }) => write({ 'src/main.js': USES_KEY }) },
     { how: 'an untracked file', change: ({ write }) => write({ 'new/[id].js': USES_KEY }) },
@@ -647,49 +561,36 @@ describe('after an earlier search', () => {
         write({ 'inner/main.js': USES_KEY });
       },
     },
-  ])('the next command stays here once $how names a secret', async ({ change }) => {
-    const project = projectWith({});
+  ])('the next command stays here once $how names the key of an agent', async ({ change }) => {
+    const project = projectWith({ environment });
     expect(await project.whyStay()).toBeNull();
     change(project);
-    expect(await project.whyStay()).toContain(SEND_KEY);
+    expect(await project.whyStay()).toContain(SKIP_KEY);
   });
 
   it('the next command stays here once an edit that had removed a name is taken back', async () => {
-    const project = projectWith({ files: { 'src/main.js': USES_KEY } });
+    const project = projectWith({ environment, files: { 'src/main.js': USES_KEY } });
     project.write({ 'src/main.js': '' });
     expect(await project.whyStay()).toBeNull();
     project.git('checkout', '.');
-    expect(await project.whyStay()).toContain(SEND_KEY);
+    expect(await project.whyStay()).toContain(SKIP_KEY);
   });
 
-  it('the next command stays here once a folder that a repository around it ignores names a secret', async () => {
-    const project = projectWith({ files: { '.gitignore': 'inner', 'inner/main.js': '' } });
+  it('the next command stays here once a folder that a repository around it ignores names the key of an agent', async () => {
+    const project = projectWith({
+      environment,
+      files: { '.gitignore': 'inner', 'inner/main.js': '' },
+    });
     const inner = join(project.root, 'inner');
     expect(await project.whyStay(inner)).toBeNull();
     project.write({ 'inner/main.js': USES_KEY });
-    expect(await project.whyStay(inner)).toContain(SEND_KEY);
+    expect(await project.whyStay(inner)).toContain(SKIP_KEY);
   });
 
-  it('the next command may leave if only prose has begun to name a secret', async () => {
-    const project = projectWith({});
-    await project.whyStay();
-    project.write({ 'docs/keys/maps.md': USES_KEY });
-    expect(await project.whyStay()).toBeNull();
-  });
-
-  it('the next command may leave once the source that named a secret is gone', async () => {
-    const project = projectWith({ files: { 'maps/key.js': USES_KEY } });
-    expect(await project.whyStay()).toContain(SEND_KEY);
+  it('the next command may leave once the source that named the key of an agent is gone', async () => {
+    const project = projectWith({ environment, files: { 'maps/key.js': USES_KEY } });
+    expect(await project.whyStay()).toContain(SKIP_KEY);
     rmSync(join(project.root, 'maps'), { recursive: true });
     expect(await project.whyStay()).toBeNull();
-  });
-
-  it('each command on a named node is told of a secret, from the edit on that names it', async () => {
-    const project = projectWith({});
-    expect(await project.noticesOnNamedNode()).toEqual([]);
-    project.write({ 'src/main.js': USES_KEY });
-    const told = [expect.stringContaining(SEND_KEY)];
-    expect(await project.noticesOnNamedNode()).toEqual(told);
-    expect(await project.noticesOnNamedNode()).toEqual(told);
   });
 });
