@@ -166,12 +166,18 @@ export class LoopbackMesh {
   }
 
   /**
-   * Pairs `newcomer` with the mesh of `inviter` by a one-use token.
+   * Pairs `newcomer` with the mesh of `inviter` by a one-use token. The inviter's commands run there
+   * without secret variables, so that a token in the caller's shell keeps none of them from leaving.
    * @returns what `join` said
    */
   async pair(inviter, newcomer) {
     const token = (await this.cliOrFail(inviter, 'invite')).trim();
-    return (await this.cliOrFail(newcomer, 'join', token)).trim();
+    const said = (await this.cliOrFail(newcomer, 'join', token)).trim();
+    const { code, stderr } = await this.cli(inviter, 'secrets', 'skip', '--variables');
+    // The bench also measures releases that do not have this option.
+    if (code !== 0 && !stderr.includes('unknown option'))
+      throw new Error(`meshwork secrets at ${inviter} ended with ${code}: ${stderr}`);
+    return said;
   }
 
   /** The status object of a node. */

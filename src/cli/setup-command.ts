@@ -14,6 +14,7 @@ import type { CliCommand, CliContext } from './command-context.ts';
 import { colourWanted, marked, printAnswer, printLine } from './output/print.ts';
 import { painter } from './output/text-table.ts';
 import { requireConsent } from './output/questions.ts';
+import { settleVariables } from './project/variable-answers.ts';
 import { offerIfLacking } from './second-try-offer.ts';
 import type { AgentClient, Change } from '../agents/setup/agent-interface.ts';
 
@@ -54,7 +55,9 @@ async function setupCommand(
   options: SetupCommandOptions,
 ): Promise<void> {
   await setUpOrRemove(context, agent, options);
-  if (options.yes !== true && options.remove !== true) await offerIfLacking(context);
+  if (options.yes === true || options.remove === true) return;
+  await offerIfLacking(context);
+  await settleVariables(context, {});
 }
 
 async function setUpOrRemove(

@@ -47,6 +47,7 @@ const NEEDS_ENVIRONMENT: ReadonlySet<ApiMethod> = new Set([
   'node_differs',
   'classify',
   'secrets',
+  'variable_answers',
 ]);
 
 type DaemonHello = Extract<ApiDaemonMessage, { t: 'hello' }>;

@@ -9,7 +9,7 @@ import type { ApiHandlers } from './control/server.ts';
 import { onlyCopiesAtStake, type OnlyCopiesOptions } from './data-left-behind.ts';
 import { findKeptFiles } from './kept-files.ts';
 import { projectAround } from './project-paths.ts';
-import { answerSecrets, type SecretRequestsOptions } from './secret-requests.ts';
+import { answerSecrets, answerVariables, type SecretRequestsOptions } from './secret-requests.ts';
 import { ShelfRequests, type ShelfRequestsOptions } from './shelf-requests.ts';
 import { findTreeRoot, type TreeRootOptions } from './tree-root.ts';
 import { checkWorkspaces } from './workspace-check.ts';
@@ -21,7 +21,7 @@ export interface ProjectRequestsOptions extends ThisNode, ShelfRequestsOptions {
   readonly jobs: OnlyCopiesOptions['jobs'] & TreeRootOptions['jobs'];
   readonly environments: SecretRequestsOptions['environments'];
   readonly triesByHand: TriesByHand;
-  readonly track: Pick<TrackStore, 'circumstances' | 'unmark'>;
+  readonly track: Pick<TrackStore, 'circumstances' | 'unmark' | 'forgetNodes'>;
   readonly attempts: AttemptJournal;
 }
 
@@ -41,13 +41,16 @@ export function projectHandlers(options: ProjectRequestsOptions) {
     }),
     tree_root: (params) => findTreeRoot(options, params),
     secrets: (params, _signal, environment) => answerSecrets(options, params, environment),
+    variable_answers: (params, _signal, environment) =>
+      answerVariables(options, params, environment),
     installed: ({ node }) => {
       options.projects.secrets.noteInstalled(node);
       return {};
     },
     kept_files: (params) => findKeptFiles(options, params),
     run_in_place: (params) => noteRunInPlace(options.triesByHand, params),
-    circumstances: ({ spec }) => options.track.circumstances(spec),
+    circumstances: ({ spec }) =>
+      options.track.circumstances(spec, (node) => options.projects.secrets.answerFor(node)),
     unmark: ({ id }) => {
       options.track.unmark(id);
       return { unmarked: id };

@@ -1,11 +1,16 @@
 import { resolve } from 'node:path';
 import { bytesOfText, escapeControls, MeshError, namesOf, textOfBytes } from '../util/index.ts';
+import {
+  secretsToAnswer,
+  type UndecidedVariable,
+} from '../commands/rules/environment/undecided-variables.ts';
 import { isAgentCredential } from '../commands/rules/environment/variable-tables.ts';
 import type { SecretDecision } from '../commands/rules/secrets/secret-files.ts';
-import type { EnvironmentFilter } from '../jobs/index.ts';
+import type { EnvironmentFilter, TrackStore } from '../jobs/index.ts';
 import type { ThisNode } from '../mesh/index.ts';
+import { onlyMemberNamed } from '../mesh/rules/node-lookup.ts';
 import { userFiles } from '../platform/files/user-files.ts';
-import type { ApiResults, SecretsReport } from '../protocol/control-reports.ts';
+import type { ApiResults, SecretsReport, VariableAnswers } from '../protocol/control-reports.ts';
 import type { ApiParams } from '../protocol/control-requests.ts';
 import { type ClientEnvironment, ENV_NAME } from '../protocol/jobs/job-spec.ts';
 import {
@@ -16,12 +21,14 @@ import {
   variableKey,
 } from '../sync/index.ts';
 import type { LocalProjects } from './local-projects.ts';
-import { pathBelow, projectAt } from './project-paths.ts';
+import { nodesWithNames } from './node-views.ts';
+import { pathBelow, projectAt, unchangedError } from './project-paths.ts';
 
 export interface SecretRequestsOptions extends ThisNode {
   readonly environments: Pick<EnvironmentFilter, 'undecidedIn'>;
   readonly files: ProjectFiles;
   readonly projects: LocalProjects;
+  readonly track: Pick<TrackStore, 'forgetNodes'>;
 }
 
 /** By the path below the project's root, as bytes. */
@@ -81,12 +88,43 @@ export async function answerSecrets(
   const stillWithheld = withheld.filter((name) => ofVariables[name] === 'send');
   if (stillWithheld.length > 0) notices.push(stillWithheldNotice(stillWithheld));
   notices.push(...laterMembersNotices(secrets.recipientsAt(project.root), options));
+  const answers = listAnswers(options);
   return {
     root: project.root,
     notices,
     files: listFiles(new Map(Object.entries(secrets.of(project.root))), scan),
-    variables: listVariables(ofVariables, withheld, environment ?? {}),
+    variables: listVariables(ofVariables, undecided, answers, environment ?? {}),
+    answers,
   };
+}
+
+export function answerVariables(
+  options: SecretRequestsOptions,
+  { decision, nodes: names }: ApiParams<'variable_answers'>,
+  environment: ClientEnvironment | null,
+): VariableAnswers {
+  const nodes = names.map((name) => {
+    const { id, state } = onlyMemberNamed(name, nodesWithNames(options));
+    if (id === options.self()) throw unchangedError('bad_argument', `${name} is this node`);
+    if (state === 'left') throw unchangedError('bad_argument', `${name} has left the mesh`);
+    return id;
+  });
+  const changed = options.projects.secrets.setAnswer(nodes, decision === 'ask' ? null : decision);
+  // What a node has passed or failed with other variables says nothing about it now.
+  options.track.forgetNodes(changed);
+  return { answers: listAnswers(options), covered: secretsToAnswer(environment ?? {}) };
+}
+
+function listAnswers(options: SecretRequestsOptions): VariableAnswers['answers'] {
+  const { mesh, self, nameIfKnown, projects } = options;
+  return [...mesh().trust.members.keys()]
+    .filter((id) => id !== self())
+    .map((id) => ({
+      node: nameIfKnown(id),
+      node_id: id,
+      decision: projects.secrets.answerFor(id) ?? null,
+    }))
+    .toSorted((a, b) => (a.node < b.node ? -1 : 1));
 }
 
 /** Sorts what the user has typed into paths, as bytes below the root, and variables. */
@@ -186,15 +224,33 @@ function listFiles(decided: Decisions, scan: SecretsScan): SecretsReport['files'
 
 function listVariables(
   decided: Readonly<Record<string, SecretDecision>>,
-  undecided: readonly string[],
+  undecided: readonly UndecidedVariable[],
+  answers: VariableAnswers['answers'],
   environment: ClientEnvironment,
 ): NonNullable<SecretsReport['variables']> {
-  const names = new Set([...Object.keys(decided), ...undecided]);
+  const ofAllNodes = answerOfAll(answers);
+  const whyUndecided = new Map(undecided.map(({ name, why }) => [name, why]));
+  const covered = secretsToAnswer(environment);
+  const isLeftToAnswers = (name: string): boolean => {
+    if (!covered.includes(name) || decided[name] !== undefined) return false;
+    // One that is undecided although each node has its answer needs the project's own decision.
+    if (ofAllNodes !== null) return !whyUndecided.has(name);
+    return whyUndecided.get(name) !== 'skipped file';
+  };
+
+  const names = new Set([...Object.keys(decided), ...whyUndecided.keys(), ...covered]);
   return [...names].toSorted().map((name) => ({
     name,
     decision: decided[name] ?? null,
+    ...(isLeftToAnswers(name) && { decision: ofAllNodes, by_answer: true }),
     ...(isAgentCredential(name, environment) && { of_agent: true }),
   }));
+}
+
+function answerOfAll(answers: VariableAnswers['answers']): SecretDecision | null {
+  const decisions = new Set(answers.map(({ decision }) => decision));
+  if (decisions.size === 0 || decisions.has(null)) return null;
+  return decisions.has('skip') ? 'skip' : 'send';
 }
 
 function whyTrackedAreSent(files: readonly string[]): string {

@@ -400,7 +400,18 @@ export interface WorkspacesReport {
   readonly store_bytes: number;
 }
 
-export interface SecretsReport {
+export interface VariableAnswers {
+  /** The standing answer about secret variables, for each other member. */
+  readonly answers: readonly {
+    readonly node: string;
+    readonly node_id: string;
+    readonly decision: 'send' | 'skip' | null;
+  }[];
+  /** The client's variables that such an answer covers. */
+  readonly covered: readonly string[];
+}
+
+export interface SecretsReport extends Pick<VariableAnswers, 'answers'> {
   readonly root: string;
   readonly notices: readonly string[];
   readonly files: readonly { readonly path: string; readonly decision: 'send' | 'skip' | null }[];
@@ -409,6 +420,11 @@ export interface SecretsReport {
     readonly decision: 'send' | 'skip' | null;
     /** A coding agent may log in with it, so `send --all` passes over it. */
     readonly of_agent?: true;
+    /**
+     * The project leaves it to `answers`. Its `decision` is then null while a node has none, and
+     * `send` only if all nodes get it.
+     */
+    readonly by_answer?: true;
   }[];
 }
 
@@ -588,6 +604,7 @@ export interface ApiResults {
   readonly tree_root: { readonly roots: { readonly here: string; readonly there: string } | null };
   readonly passing_project: Readonly<Record<string, never>>;
   readonly secrets: SecretsReport;
+  readonly variable_answers: VariableAnswers;
   readonly installed: Record<string, never>;
   readonly invite: InviteReport;
   readonly join: JoinReport;

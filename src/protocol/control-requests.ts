@@ -240,6 +240,14 @@ export const apiRequestSchema = z.discriminatedUnion('method', [
     decision: z.enum(['send', 'skip', 'ask']),
     files: z.array(z.string().min(1).max(4096)).max(DECISIONS_MAX),
   }),
+  /**
+   * Sets the standing answer about secret variables for some nodes, by their names or ids, and lists
+   * the answers of all. `ask` takes an answer back.
+   */
+  request('variable_answers', {
+    decision: z.enum(['send', 'skip', 'ask']),
+    nodes: z.array(z.string().min(1).max(256)).max(DECISIONS_MAX),
+  }),
   /** `add` has installed this node, so it gets the secrets that the user has allowed to send. */
   request('installed', { node: nodeIdSchema }),
   request('invite', {

@@ -8,7 +8,7 @@ export const PROTOCOL_VERSION = 1;
  * Nodes run commands together only if this is the same. A release that changes a schema on the wire
  * raises it.
  */
-export const PROTOCOL = 15;
+export const PROTOCOL = 16;
 
 export interface ProtocolRange {
   readonly oldest: number;

@@ -437,14 +437,22 @@ describe.skipIf(lacks('sshd'))('add, at a terminal', () => {
     await desk.sees('its other system', ({ nodes }) => nodes[0]?.['os'] === OTHER_OS);
 
     const env = { PATH: box.path };
-    const { code } = await atTerminal(desk, ['add', '--no-service', 'box'], [['[y/N]', 'y\r']], {
-      env,
-    });
+    const dialogue = [
+      ['[y/N]', 'y\r'],
+      ['[send/skip', 'send\r'],
+    ] as const;
+    const { code } = await atTerminal(desk, ['add', '--no-service', 'box'], dialogue, { env });
     return { code, settings: readFileSync(join(desk.home, 'config.toml'), 'utf8') };
   });
 
   it('`add` offers to send checks to a node of another platform, and notes a yes', async () => {
     expect(await addedAtTerminal()).toEqual({ code: 0, settings: '[route]\nos = "any"\n' });
+  });
+
+  it('`add` asks about secret variables, and stores the answer for the new node', async () => {
+    await addedAtTerminal();
+    const stored = readFileSync(join(made.desk.home, 'secret-variables.json'), 'utf8');
+    expect(Object.values(JSON.parse(stored) as object)).toEqual(['send']);
   });
 
   describe.skipIf(lacks('Linux'))('the service', () => {
@@ -498,7 +506,9 @@ describe.skipIf(lacks('sshd'))('add, at a terminal', () => {
     const afterYes = step(async () => {
       giveTool('loginctl', 'echo Linger=yes');
       const env = { PATH: made.box.path };
-      await atTerminal(made.desk, ['add', 'box'], [['[y/N]', 'y\r']], { env });
+      await atTerminal(made.desk, ['add', '--variables', 'skip', 'box'], [['[y/N]', 'y\r']], {
+        env,
+      });
       const line = '~/.local/bin/meshwork service status --json';
       const { stdout } = await startProgram('ssh', ['box', line], { env }).done;
       return JSON.parse(stdout.toString()) as unknown;

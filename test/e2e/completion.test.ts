@@ -41,6 +41,7 @@ const LINES: readonly [line: string, found: readonly string[], not: string][] = 
   ['meshwork inv', ['invite'], 'run'],
   ['meshwork run --on la', ['laptop'], 'desk'],
   ['meshwork revoke ', ['desk', 'laptop'], 'ground'],
+  ['meshwork join --variables s', ['send', 'skip'], 'status'],
   ['meshwork secrets s', ['send', 'skip'], 'ls'],
   ['meshwork undo 01J de', ['deep.txt'], 'desk'],
   ['meshwork run --timeo', ['--timeout'], '--tty'],

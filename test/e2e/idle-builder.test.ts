@@ -160,7 +160,7 @@ describe('join', () => {
     writeFileSync(settingsOf(mac), '# mine\n');
     const { code } = await atTerminal(
       mac,
-      ['join'],
+      ['join', '--variables', 'skip'],
       [
         ['Token', `${token}\r`],
         [QUESTION, 'y\r'],
@@ -181,7 +181,8 @@ describe('join', () => {
     '`join` on the builder says what to do on the Mac, and sets nothing after $key',
     async ({ keys }) => {
       const token = await tokenAfterLeaving(builder);
-      const { code, shown } = await atTerminal(builder, ['join', token], [[QUESTION, keys]]);
+      const words = ['join', '--variables', 'skip', token];
+      const { code, shown } = await atTerminal(builder, words, [[QUESTION, keys]]);
       expect(shown).toMatch(/To let mac .* send tests and checks to builder, write .* there/);
       expect({ code, isSet: existsSync(settingsOf(builder)) }).toEqual({ code: 0, isSet: false });
     },
@@ -194,7 +195,7 @@ describe('join', () => {
     const token = await tokenAfterLeaving(mac);
     await mac.must(['join', token]);
 
-    const words = ['join', await builder.token()];
+    const words = ['join', '--variables', 'skip', await builder.token()];
     const { shown } = await atTerminal(other.node('laptop'), words, [[QUESTION, '\r']]);
     expect(shown).toContain('none goes to builder');
     expect(shown).not.toContain('To let');

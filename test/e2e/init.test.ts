@@ -21,6 +21,7 @@ beforeAll(async () => {
     builder: { cpu_percent: 1, arch },
   };
   mesh = await TestMesh.start(['desk', 'tower', 'builder'], { facts });
+  await mesh.node('desk').must(['secrets', 'skip', '--variables']);
 });
 afterAll(() => mesh.stop());
 
@@ -223,6 +224,7 @@ it('between Macs, `[ship] exclude` is offered for the program that keeps `cargo 
     env: { mac: envOfMac(), laptop: envOfMac() },
   });
   onTestFinished(() => macs.stop());
+  await macs.node('mac').must(['secrets', 'skip', '--variables']);
   const { cwd, settings } = shop({
     'package.json': '{}',
     '.gitignore': 'target/\n',

@@ -1188,7 +1188,10 @@ it('`doctor` advises "if_lacking" once ten second tries have only confirmed a fa
 
 describe('second_try = "if_lacking"', () => {
   // The answer to the offer of `setup` holds without a restart.
-  beforeAll(() => atTerminal(desk, ['setup', 'gemini'], [['[y/N]', 'y\r']]));
+  beforeAll(async () => {
+    await desk.must(['secrets', 'skip', '--variables']);
+    await atTerminal(desk, ['setup', 'gemini'], [['[y/N]', 'y\r']]);
+  });
   afterAll(() => restartWith(''));
 
   it('with "if_lacking", a check that is red twice and then green never runs here', async () => {

@@ -191,7 +191,7 @@ describe.runIf(hasRelease && !lacks('sshd', 'network namespaces'))(
 
     it('`upgrade` names the job in the foreground that it ends, and no other', async () => {
       const { stderr } = (await upgraded()).upgrade;
-      expect(stderr).toMatch(/^meshwork: the upgrade ends job \w+ \(`touch .*typed\.gate.*\n$/);
+      expect(stderr).toMatch(/^meshwork: the upgrade ends job \w+ \(`touch .*typed\.gate.*\n.*\n$/);
     });
 
     it('a command in the foreground of the last release fails, and says that meshwork was upgraded', async () => {
@@ -292,7 +292,7 @@ describe.runIf(hasRelease && !lacks('sshd', 'network namespaces'))(
       expect((await laptopUpgraded()).upgrade).toEqual({
         code: 0,
         stdout: `box has this build already\nlaptop went from version ${OLD} to ${VERSION}\n`,
-        stderr: '',
+        stderr: expect.stringMatching(/^meshwork: each machine .* needs its own answer .*\n$/),
       });
     });
 

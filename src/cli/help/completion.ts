@@ -66,6 +66,7 @@ const SOURCES: Readonly<Record<string, Source>> = {
   glob: { kind: 'files' },
   os: oneOf(wordsOf('linux', 'darwin', 'any')),
   arch: oneOf(wordsOf('x64', 'arm64', 'any')),
+  answer: oneOf(wordsOf('send', 'skip')),
   shell: oneOf(wordsOf(...SHELLS)),
 };
 

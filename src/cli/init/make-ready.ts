@@ -2,6 +2,7 @@
 import type { Comparison } from '../../client/compare/comparison.ts';
 import { openProject } from '../../client/project/this-project.ts';
 import type { SecretsReport } from '../../client/types.ts';
+import { firstSentSecret } from '../../client/variable-answers.ts';
 import { currentFolder } from '../../platform/files/current-folder.ts';
 import { signalExitCode } from '../../platform/shared-signals.ts';
 import { cliCommand, hasCode } from '../../util/index.ts';
@@ -111,11 +112,12 @@ async function takeSteps(session: Session, offered: readonly Choice[]): Promise<
 async function compareAll(
   session: Session,
   ticked: readonly Choice[],
-  { files, variables }: SecretsReport,
+  secrets: SecretsReport,
 ): Promise<ReadonlyMap<Choice, Comparison | null>> {
   const unlike = await nodesOfOtherPlatforms(session);
+  const others = secrets.answers.map(({ node_id: id }) => id);
   const terms = {
-    sendsSecrets: [...files, ...variables].some(({ decision }) => decision === 'send'),
+    sendsSecrets: firstSentSecret(secrets, others) !== undefined,
     otherPlatforms: unlike.map(({ id }) => id),
   };
 

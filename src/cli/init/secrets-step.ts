@@ -1,6 +1,8 @@
 import type { SecretsReport } from '../../client/types.ts';
+import { choiceOfAnswers } from '../../client/variable-answers.ts';
 import { cliCommand } from '../../util/index.ts';
 import { decideAll, decideEach } from '../project/deciding.ts';
+import { askForAnswers } from '../project/variable-answers.ts';
 import { ask, indexesIn, say, type Session } from './session.ts';
 
 const QUESTION =
@@ -30,6 +32,7 @@ const undecidedIn = ({ files, variables }: SecretsReport): Secret[] => [
 /** @returns the project's secrets as they are decided now */
 export async function decideSecrets(session: Session): Promise<SecretsReport> {
   const { api, root, mode } = session;
+  if (mode === 'ask') await askForAnswers(api, (prompt) => ask(session, prompt));
   const report = await api.call('secrets', { cwd: root, decision: 'ask', files: [] });
   const undecided = undecidedIn(report);
   if (undecided.length === 0) return report;
@@ -38,9 +41,11 @@ export async function decideSecrets(session: Session): Promise<SecretsReport> {
   say(session, 'Commands that may need these secrets stay here until you decide:', ...rows);
   if (mode !== 'ask') {
     const how = `\`${cliCommand('secrets send NAME…')}\` or \`${cliCommand('secrets skip NAME…')}\``;
+    const lacksAnswer = report.variables.some((one) => one.by_answer && one.decision === null);
     say(
       session,
       `Only the user decides that, by \`${cliCommand('init')}\` at a terminal, or by ${how}.`,
+      ...(lacksAnswer ? [`${choiceOfAnswers()}.`] : []),
       '',
     );
     return report;

@@ -9,6 +9,7 @@ import {
   collect,
 } from '../command-context.ts';
 import { marked, nameAndId, printAnswer, printError } from '../output/print.ts';
+import { variablesOption } from '../project/variable-answers.ts';
 import { checkUpFlags, conflictingFlags, flagWords, type UpOptions } from './up-flags.ts';
 import { commandText } from '../argument-bytes.ts';
 import { keepName } from '../../client/kept-name.ts';
@@ -95,6 +96,7 @@ function addPairingCommands(program: CliCommand): void {
       collect,
     )
     .option('--submit-only', 'run no jobs of other nodes here')
+    .addOption(variablesOption('the other nodes'))
     .addOption(
       new Option('--passing-peer <host:port>', 'internal: the end of a tunnel of `add`').hideHelp(),
     )

@@ -10,6 +10,7 @@ import {
 import { checkSettings, saveName } from '../../client/daemon-control.ts';
 import { type CliContext, askDaemon, withDaemon } from '../command-context.ts';
 import { printAnswer, printReport, nameAndId } from '../output/print.ts';
+import { settleVariables, type VariablesFlag } from '../project/variable-answers.ts';
 import { INVITE_TTL_MS_MAX } from '../../protocol/limits.ts';
 import { flagWords } from './up-flags.ts';
 import { offerOtherPlatforms } from './platform-offer.ts';
@@ -70,7 +71,7 @@ function termOf(text: string): number {
   throw new MeshError('bad_argument', `--for ${text}: ${range}; no token was made`);
 }
 
-interface JoinOptions {
+interface JoinOptions extends VariablesFlag {
   readonly name?: string;
   readonly peer?: readonly string[];
   readonly passingPeer?: string;
@@ -85,7 +86,7 @@ export async function joinCommand(
   context: CliContext,
   word: string | undefined,
   options: JoinOptions,
-): Promise<void> {
+): Promise<number> {
   const { name, peer: peers = [], passingPeer } = options;
   checkPeers(peers);
   const token = await tokenOf(word, () => process.stdin);
@@ -100,13 +101,17 @@ export async function joinCommand(
   };
   const flags = name === undefined ? [] : flagWords({ name });
   const joined = await withDaemon(context, (api) => api.call('join', params), { flags });
-  if (joined.already === true) return printAnswer(context, joined, joined.notices);
+  if (joined.already === true) {
+    printAnswer(context, joined, joined.notices);
+    return options.variables === undefined ? 0 : settleVariables(context, options);
+  }
 
   if (name !== undefined) await takeName(context, name);
   const done = `joined the mesh of ${nameAndId(joined.inviter, joined.inviter_id)}`;
   const notices = [...joined.notices, ...(await takeNumberedName(context, joined.numbered_name))];
   printAnswer(context, { ...joined, notices }, [done, ...notices]);
   await offerOtherPlatforms(context, null);
+  return settleVariables(context, options);
 }
 
 function checkPeers(peers: readonly string[]): void {

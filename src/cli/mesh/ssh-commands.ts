@@ -17,13 +17,15 @@ import {
 import { onSignal } from '../run/exit-code.ts';
 import { reportFailure } from '../run/own-failures.ts';
 import { nameAndId, printAnswer } from '../output/print.ts';
-import { canAsk, saysYes } from '../output/questions.ts';
+import { canAsk, saysYes, UNWATCHED_MS_MAX } from '../output/questions.ts';
+import {
+  settleVariables,
+  type VariablesFlag,
+  variablesOption,
+} from '../project/variable-answers.ts';
 import { signalExitCode } from '../../platform/shared-signals.ts';
 import type { AddOptions, AddResult } from '../add/shared-steps.ts';
 import { offerOtherPlatforms } from './platform-offer.ts';
-
-/** A script can have a terminal that nobody watches, as with `ssh -t`. */
-const ANSWER_MS_MAX = 60_000;
 
 export function addAddCommand(program: CliCommand): void {
   program
@@ -47,16 +49,21 @@ export function addAddCommand(program: CliCommand): void {
       'an ssh argument before the host, such as -p2222; may be repeated',
       collect,
     )
+    .addOption(variablesOption('that node'))
     .example('meshwork add --service ada@tower')
     .runs(addCommand);
 }
 
 /** After Ctrl-C all steps are undone, and the exit code is the signal's. */
-async function addCommand(context: CliContext, host: string, options: AddOptions): Promise<number> {
+async function addCommand(
+  context: CliContext,
+  host: string,
+  options: AddOptions & VariablesFlag,
+): Promise<number> {
   const { addMachine } = await import('../add/add-machine.ts');
   const say = (text: string): void => void process.stderr.write(`${escapeControls(text)}\n`);
   const ask = async (question: string): Promise<boolean> =>
-    canAsk(context.json) && saysYes(question, AbortSignal.timeout(ANSWER_MS_MAX));
+    canAsk(context.json) && saysYes(question, AbortSignal.timeout(UNWATCHED_MS_MAX));
   const stop = new AbortController();
   const { cliPath, home } = context;
 
@@ -79,7 +86,7 @@ async function addCommand(context: CliContext, host: string, options: AddOptions
 
   printAnswer(context, added, [addedText(added), ...added.notices]);
   if (added.change === 'added') await offerOtherPlatforms(context, added.node);
-  return 0;
+  return settleVariables(context, options, [added.node]);
 }
 
 function addedText({ change, name, node, installed_service: hasNewService }: AddResult): string {

@@ -18,7 +18,12 @@ import { requireNode, isAdminHere } from '../../client/nodes.ts';
 import { requireWholePackage } from '../../client/program-folder.ts';
 import type { ApiClient, NodeReport, StatusReport } from '../../client/types.ts';
 import { type CliCommand, type CliContext, withApi } from '../command-context.ts';
-import { printAnswer } from '../output/print.ts';
+import { printAnswer, printError } from '../output/print.ts';
+import {
+  settleVariables,
+  type VariablesFlag,
+  variablesOption,
+} from '../project/variable-answers.ts';
 import { warnOfForegroundJobs } from './foreground-jobs.ts';
 import { RECHECK_MS, installUpgrade } from './install-upgrade.ts';
 import { restartDaemon } from './restart-command.ts';
@@ -32,6 +37,9 @@ const UP_TO_DATE: readonly string[] = [
   'newer',
 ] satisfies UpgradeResult['outcome'][];
 
+const OWN_ANSWERS =
+  'each machine that submits commands needs its own answer about secret variables: `meshwork secrets send --variables` or `meshwork secrets skip --variables` there gives it';
+
 type Report = (node: NodeReport, result: UpgradeResult) => void;
 
 interface Plan {
@@ -39,10 +47,12 @@ interface Plan {
   readonly ownNode: NodeReport | null;
   /** The other nodes that would take the package. */
   readonly willing: readonly NodeReport[];
+  /** All other nodes that are meant. */
+  readonly others: readonly NodeReport[];
   readonly isAlone: boolean;
 }
 
-interface InternalOptions {
+interface UpgradeOptions extends VariablesFlag {
   readonly install?: string;
   readonly prove?: boolean;
 }
@@ -54,6 +64,7 @@ export function addUpgradeCommand(program: CliCommand): void {
       'bring this program to all nodes, this one included; jobs in the background run on',
     )
     .argument('[node...]', 'names, or starts of ids; default: all nodes')
+    .addOption(variablesOption('the named nodes, or else those without an answer,'))
     .addOption(
       new Option(
         '--install <ticket>',
@@ -62,16 +73,21 @@ export function addUpgradeCommand(program: CliCommand): void {
     )
     .addOption(new Option('--prove', 'internal: started by the daemon of a new build').hideHelp())
     .example('meshwork upgrade tower laptop')
-    .runs(async (context, nodes: string[], { install, prove }: InternalOptions) => {
+    .runs(async (context, nodes: string[], options: UpgradeOptions) => {
+      const { install, prove } = options;
       if (prove === true) return (await import('./build-proof.ts')).proveBuild(context.cliPath);
       return install === undefined
-        ? upgradeCommand(context, nodes)
+        ? upgradeCommand(context, nodes, options)
         : installUpgrade(context, install);
     });
 }
 
 /** @returns 1 if a node still has an older program */
-async function upgradeCommand(context: CliContext, names: readonly string[]): Promise<number> {
+async function upgradeCommand(
+  context: CliContext,
+  names: readonly string[],
+  flag: VariablesFlag,
+): Promise<number> {
   const root = dirname(dirname(context.cliPath));
   const ownPackage = ownPackageOf(root);
   const results: (UpgradeResult & { node: string; name: string; ok: boolean })[] = [];
@@ -80,7 +96,7 @@ async function upgradeCommand(context: CliContext, names: readonly string[]): Pr
     if (!context.json) printAnswer(context, result, [`${name} ${result.message}`]);
   };
 
-  const { ownNode, willing, isAlone } = await withApi(context.connect, async (api) => {
+  const { ownNode, others, willing, isAlone } = await withApi(context.connect, async (api) => {
     if (isOlder(api)) requireWholePackage(root);
     const plan = await planUpgrade(api, names, ownPackage, report);
     const ids = [plan.ownNode ?? [], plan.willing].flat().map(({ id }) => id);
@@ -98,7 +114,13 @@ async function upgradeCommand(context: CliContext, names: readonly string[]): Pr
 
   const lines = isAlone ? ['this mesh has no other node'] : [];
   printAnswer(context, { version: VERSION, nodes: results }, lines);
-  return results.every(({ ok }) => ok) ? 0 : 1;
+
+  const named = names.length === 0 ? [] : others.map(({ id }) => id);
+  const isOnlyThisNode = names.length > 0 && others.length === 0;
+  const exitCode = await settleVariables(context, isOnlyThisNode ? {} : flag, named);
+  const hasUpgraded = results.some(({ outcome }) => outcome === 'upgraded');
+  if (hasUpgraded && !isAlone && !context.json) printError(OWN_ANSWERS);
+  return results.every(({ ok }) => ok) ? exitCode : 1;
 }
 
 const isOlder = ({ daemon }: ApiClient): boolean =>
@@ -128,7 +150,7 @@ async function planUpgrade(
     if (result.outcome === 'pending') willing.push(node);
     else report(node, result);
   }
-  return { ownNode, willing, isAlone: names.length === 0 && others.length === 0 };
+  return { ownNode, others, willing, isAlone: names.length === 0 && others.length === 0 };
 }
 
 function otherNodes(

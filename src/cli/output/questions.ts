@@ -8,6 +8,9 @@ import { MeshError } from '../../util/index.ts';
  */
 const ABORTED = '\x03';
 
+/** How long an offer waits. A script can have a terminal that nobody watches, as with `ssh -t`. */
+export const UNWATCHED_MS_MAX = 60_000;
+
 /** Whether a person sits at the terminal, so that an offer does not hold up a script. */
 export function canAsk(json: boolean): boolean {
   const hasTerminal = [process.stdin, process.stdout, process.stderr].every(({ isTTY }) => isTTY);

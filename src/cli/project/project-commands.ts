@@ -7,7 +7,6 @@ import {
   nothingChanged,
   sumOf,
 } from '../../util/index.ts';
-import type { SecretDecision } from '../../commands/rules/secrets/secret-files.ts';
 import { currentFolder } from '../../platform/files/current-folder.ts';
 import type { SecretsReport, WorkspacesReport } from '../../client/types.ts';
 import { askDaemon, type CliCommand, type CliContext, withApi } from '../command-context.ts';
@@ -20,7 +19,9 @@ import {
 } from '../output/print.ts';
 import { type Cell, fitted, headerOf, painter, textTable } from '../output/text-table.ts';
 import type { ApiClient } from '../../client/api-client.ts';
+import { answersOf, choiceOfAnswers } from '../../client/variable-answers.ts';
 import { decideAll } from './deciding.ts';
+import { answerLines, idsOf } from './variable-answers.ts';
 import { checkWorkspacesCommand } from './workspace-check.ts';
 
 /** The exit code if one of the named workspaces was not removed. rm(1) uses 1, too. */
@@ -83,7 +84,7 @@ function addSecretsCommand(program: CliCommand): void {
   const secrets = program
     .subcommand(
       'secrets',
-      'choose which secrets are sent with commands of this project: git-ignored files and variables',
+      'choose which secrets are sent with commands: git-ignored files of this project, and variables',
     )
     .example('meshwork secrets send .env');
   secrets
@@ -92,40 +93,70 @@ function addSecretsCommand(program: CliCommand): void {
     .runs((context) => secretsCommand(context, 'ask', []));
 
   for (const { name, decision, help } of DECIDING_COMMANDS) {
-    const command = secrets.subcommand(name, help);
-    const names = 'names of files or folders, relative to the current one, or of variables';
-    if (decision === 'ask') {
-      command
-        .argument('<name...>', names)
-        .example(`meshwork secrets ${name} .env`)
-        .runs((context, typed: string[]) => secretsCommand(context, decision, typed));
-    } else {
-      command
-        .argument('[name...]', names)
-        .option('--all', 'all that `secrets` lists as not decided, and the variables that follow')
-        .example(`meshwork secrets ${name} .env`, `meshwork secrets ${name} --all`)
-        .runs((context, typed: string[], { all }: { all?: true }) =>
-          decideCommand(context, decision, typed, all === true),
-        );
-    }
+    const command = secrets
+      .subcommand(name, help)
+      .argument(
+        '[name...]',
+        'names of files or folders, relative to the current one, or of variables',
+      );
+    if (decision !== 'ask')
+      command.option(
+        '--all',
+        'all that `secrets` lists as not decided, and the variables that follow',
+      );
+    command
+      .option('--variables', "this machine's secret variables, also later ones, in all projects")
+      .option('--to <node...>', 'with --variables: only for these nodes; default: the present ones')
+      .example(`meshwork secrets ${name} .env`, `meshwork secrets ${name} --variables --to tower`)
+      .runs((context, names: string[], flags: DecidingFlags) =>
+        decideCommand(context, decision, names, flags),
+      );
   }
+}
+
+interface DecidingFlags {
+  readonly all?: true;
+  readonly variables?: true;
+  readonly to?: readonly string[];
 }
 
 async function decideCommand(
   context: CliContext,
-  decision: SecretDecision,
+  decision: Decision,
   names: string[],
-  isForAll: boolean,
+  { all, variables, to }: DecidingFlags,
 ): Promise<void> {
-  const hasNames = names.length > 0;
-  if (hasNames === isForAll) {
-    const text = `\`secrets ${decision}\` takes either names or --all`;
+  if ([names.length > 0, all, variables].filter(Boolean).length !== 1) {
+    const text =
+      decision === 'ask'
+        ? '`secrets forget` takes either names or --variables'
+        : `\`secrets ${decision}\` takes either names, --all or --variables`;
     throw nothingChanged('bad_argument', text);
   }
-  if (hasNames) return secretsCommand(context, decision, names);
+  if (variables) return variablesCommand(context, decision, to);
+  if (to !== undefined) throw nothingChanged('bad_argument', '--to is only for --variables');
+  if (decision === 'ask' || !all) return secretsCommand(context, decision, names);
 
   const report = await withApi(context.connect, (api) => decideAll(api, currentFolder(), decision));
   printReport(context, report, secretsView);
+}
+
+/** `secrets … --variables`: gives the standing answer, which belongs to no project. */
+async function variablesCommand(
+  context: CliContext,
+  decision: Decision,
+  named: readonly string[] | undefined,
+): Promise<void> {
+  if (named?.includes('')) throw nothingChanged('bad_argument', "a node's name is empty");
+  const report = await withApi(context.connect, async (api) => {
+    const nodes = [...(named ?? idsOf((await answersOf(api)).answers))];
+    return api.call('variable_answers', { decision, nodes });
+  });
+
+  const { answers, covered } = report;
+  const inShell = `in this shell: ${covered.length === 0 ? 'none' : covered.join(', ')}`;
+  const alone = 'this mesh has no other node, so nothing was changed';
+  printAnswer(context, report, answers.length === 0 ? [alone] : [...answerLines(report), inShell]);
 }
 
 export async function workspacesCommand(context: CliContext): Promise<void> {
@@ -253,11 +284,17 @@ const DECISION_LABELS = { send: 'sent', skip: 'not sent', ask: 'not decided' } a
 type Decision = keyof typeof DECISION_LABELS;
 const AGENT_NOTE = " (an agent's key, which `send --all` leaves out)";
 
-export function secretsView({ root, files, variables, notices }: SecretsReport): string {
+const ANSWER_NOTE = ' (by the answer for each node)';
+
+export function secretsView(report: SecretsReport): string {
+  const { root, files, variables, notices } = report;
   const listed = [
     ...files.map(({ path, decision }) => secretLine(path, decision)),
-    ...variables.map(({ name, decision, of_agent: isOfAgent }) =>
-      secretLine(`$${name}${isOfAgent ? AGENT_NOTE : ''}`, decision),
+    ...variables.map(({ name, decision, of_agent: isOfAgent, by_answer: isByAnswer }) =>
+      secretLine(
+        `$${name}${isOfAgent ? AGENT_NOTE : ''}${isByAnswer && decision !== null ? ANSWER_NOTE : ''}`,
+        decision,
+      ),
     ),
   ];
   const title = `${escapeControls(root)}:${listed.length === 0 ? ' no untracked secrets' : ''}`;
@@ -267,11 +304,16 @@ export function secretsView({ root, files, variables, notices }: SecretsReport):
     advice.push(
       `decide with \`${cliCommand('secrets send NAME…')}\` or \`${cliCommand('secrets skip NAME…')}\`, or for all with --all`,
     );
-  if (variables.some(({ decision }) => decision === null))
-    advice.push('tests and builds that may use such a variable stay here until then');
+  if (variables.some(({ decision, by_answer: isByAnswer }) => isByAnswer && decision === null))
+    advice.push(`tests and builds stay here until then. ${choiceOfAnswers()}`);
+
+  const saysAnswers =
+    variables.some(({ by_answer: isByAnswer }) => isByAnswer) ||
+    report.answers.some(({ decision }) => decision !== null);
+  const answers = saysAnswers ? answerLines(report) : [];
 
   const noticeLines = notices.map((notice) => `! ${escapeControls(notice)}`);
-  return [title, ...listed, ...advice, ...noticeLines].join('\n');
+  return [title, ...listed, ...answers, ...advice, ...noticeLines].join('\n');
 }
 
 function secretLine(name: string, decision: Decision | null): string {

@@ -1,6 +1,7 @@
 import { signsOfLackIn } from '../../jobs/rules/tries/signs-of-lack.ts';
 import { cliCommand, namesOf } from '../../util/index.ts';
 import type { SecretsReport } from '../types.ts';
+import { variablesFor } from '../variable-answers.ts';
 import { linesOnlyIn } from './outputs.ts';
 import type { SingleRun } from './single-run.ts';
 
@@ -26,7 +27,9 @@ export function causesOf(
   const lacked = lookedUp.length > 0 ? lookedUp : likeliest(unreported);
   const withheld = [
     ...secrets.files.filter(({ decision }) => decision !== 'send').map(({ path }) => path),
-    ...secrets.variables.filter(({ decision }) => decision !== 'send').map((one) => one.name),
+    ...variablesFor(secrets, there.node.id)
+      .filter(({ decision }) => decision !== 'send')
+      .map((one) => one.name),
   ];
   const [missing] = linesOnlyIn(signsOfLackIn(there.output).ofFiles?.join('\n') ?? '', here.output);
 

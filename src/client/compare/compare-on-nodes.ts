@@ -2,6 +2,7 @@ import { compareRuns, type Difference } from '../../jobs/verdict/compare-runs.ts
 import { isUnchanged } from '../../protocol/sync/changes.ts';
 import { namesOf, type NodeId } from '../../util/index.ts';
 import type { ApiClient, JobSpec, NodeReport } from '../types.ts';
+import { choiceOfAnswers, variablesFor } from '../variable-answers.ts';
 import { causesOf } from './causes.ts';
 import type { ComparedRun, Comparison, ComparisonOptions } from './comparison.ts';
 import {
@@ -88,17 +89,28 @@ async function judge(
   }
 
   const lacked = await toolsLackedBy(api, spec, { there, programs: plan.programs }, options);
-  const mayAvoid = !there.isInSnapshot && speaksAgainstNode(differences, here, there);
+  const whyUnlearned = ofSnapshot ?? whyUndecided(plan, there.node);
+  const mayAvoid = whyUnlearned === null && speaksAgainstNode(differences, here, there);
   return {
     ...rowOf(there, 'differs'),
     differences,
-    causes: causesOf(here, there, plan.secrets, lacked).concat(ofSnapshot ?? []),
+    causes: causesOf(here, there, plan.secrets, lacked).concat(whyUnlearned ?? []),
     output: {
       here: linesOnlyIn(here.output, there.output),
       there: linesOnlyIn(there.output, here.output),
     },
     ...(mayAvoid && (await confirm(comparing, here, there))),
   };
+}
+
+/** An undecided variable may be the cause of a difference, which a decision would then end. */
+function whyUndecided({ secrets }: ComparisonPlan, node: NodeReport): string | null {
+  const undecided = variablesFor(secrets, node.id).filter(({ decision }) => decision === null);
+  if (undecided.length === 0) return null;
+
+  const names = namesOf(undecided.map(({ name }) => name));
+  const choice = undecided.some((one) => one.by_answer) ? `. ${choiceOfAnswers()}` : '';
+  return `routing is unchanged, since you have not decided about ${names}${choice}`;
 }
 
 function speaksAgainstNode(

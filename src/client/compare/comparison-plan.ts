@@ -3,6 +3,7 @@ import { nothingRun } from '../../util/index.ts';
 import { requireNode } from '../nodes.ts';
 import { projectRootAround } from '../project-root.ts';
 import type { ApiClient, JobSpec, NodeReport, SecretsReport } from '../types.ts';
+import { firstSentSecret } from '../variable-answers.ts';
 import type { ComparisonOptions, LeftOutNode } from './comparison.ts';
 import { specOn } from './single-run.ts';
 
@@ -54,7 +55,10 @@ export async function planComparison(
   }
 
   const secrets = await api.call('secrets', { cwd: spec.cwd, decision: 'ask', files: [] });
-  const why = terms.why_local ?? whySecretsNeedConsent(secrets);
+  // With a secret, each run may act on a real service.
+  const ids = nodes.map(({ id }) => id);
+  const sent = firstSentSecret(secrets, ids);
+  const why = terms.why_local ?? (sent === undefined ? null : `each run gets the secret ${sent}`);
   if (nodes.length > 0 && why !== null && !(await consent({ why, runs: nodes.length + 1 })))
     throw nothingRun('refused', 'the comparison was declined');
 
@@ -79,11 +83,4 @@ async function reasonsAgainst(api: ApiClient, spec: JobSpec, node: NodeReport): 
   if (error === undefined) return [];
   const reasons = rejected.find(({ id }) => id === node.id)?.reasons ?? [];
   return reasons.length === 0 ? [error.message] : reasons.map(({ text }) => text);
-}
-
-/** With a secret, each run may act on a real service. */
-function whySecretsNeedConsent({ files, variables }: SecretsReport): string | null {
-  const sent = [...files, ...variables].find(({ decision }) => decision === 'send');
-  if (sent === undefined) return null;
-  return `each run gets the secret ${'path' in sent ? sent.path : sent.name}`;
 }

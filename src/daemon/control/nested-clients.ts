@@ -66,6 +66,7 @@ export function refusalInsideJob(
   // Without names, this decides nothing. A split run asks it which variables and files other nodes
   // lack.
   if (request.method === 'secrets' && request.params.files.length === 0) return null;
+  if (request.method === 'variable_answers' && request.params.nodes.length === 0) return null;
 
   const refusal = (code: ApiErrorBody['code'], why: string) => ({
     code,
@@ -75,7 +76,7 @@ export function refusalInsideJob(
     const why = `it is ${depth} jobs deep, and jobs in jobs go ${NESTING_MAX} deep at most; nothing was run`;
     return depth < NESTING_MAX ? null : refusal('nested_too_deep', why);
   }
-  if (request.method === 'secrets') {
+  if (request.method === 'secrets' || request.method === 'variable_answers') {
     const why = `a job cannot decide about secrets; nothing was done. ${ASK_YOUR_USER}`;
     return refusal('not_permitted', why);
   }

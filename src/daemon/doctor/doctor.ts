@@ -32,6 +32,7 @@ import { auditFinding, homeFindings, limitsFinding, settingsFindings } from './s
 import { TRIAL, trialChecks } from './trial.ts';
 import { unprovenScriptsFinding } from './unproven-scripts.ts';
 import { upkeepChecks } from './upkeep.ts';
+import { variablesFinding } from './variables.ts';
 import { platformChecks } from './platforms.ts';
 import { MISSING, textIn } from '../../platform/files/if-there.ts';
 import { holderOf } from '../../platform/storage/process-lock.ts';
@@ -100,6 +101,7 @@ async function machineFindings(
     ['audit log', () => auditFinding(home, report)],
     ['admins', () => report && adminFinding(report)],
     ['time here', () => api && report && costlyFindings(api, report.id, config)],
+    ['variables', () => api && report && variablesFinding(api)],
     ['own scripts', () => unprovenScriptsFinding(config)],
     ['Claude Code', () => claudeFinding(process.env['HOME'] ?? '', process.env['PATH'] ?? '')],
     ['agents', checkAgents],

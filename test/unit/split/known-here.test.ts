@@ -35,7 +35,13 @@ function knownIn(
 ): KnownHere {
   const history = { costs_ms: [], speeds: {}, failed: [], longest_ms: 0, seen_here: seen };
   const variables = Object.keys(env).map((name) => ({ name, decision: null }));
-  const secrets = { root: cwd, notices: [], files: [{ path: '.env', decision: null }], variables };
+  const secrets = {
+    root: cwd,
+    notices: [],
+    answers: [],
+    files: [{ path: '.env', decision: null }],
+    variables,
+  };
   return new KnownHere({ program: [], args: [], cwd, env }, SUITE, history, secrets);
 }
 

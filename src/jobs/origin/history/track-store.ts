@@ -265,13 +265,19 @@ export class TrackStore {
     return this.#options.projects.hashOfLockfiles(spec);
   }
 
-  /** For a split run, which keeps a track record of its own units. */
-  async circumstances(spec: JobSpec): Promise<ApiResults['circumstances']> {
+  /**
+   * For a split run, which keeps a track record of its own units. `forgetNodes` can't reach that, so a
+   * node's answer about secret variables counts there as a part of the lockfiles.
+   */
+  async circumstances(
+    spec: JobSpec,
+    answerFor: (node: NodeId) => string | undefined,
+  ): Promise<ApiResults['circumstances']> {
     if (!this.isRuleOn) return { by_node: null };
 
     const lockfiles = await this.hashOfLockfiles(spec);
     const circumstancesByNode = this.#otherNodes.flatMap((node) => {
-      const circumstances = this.#circumstancesOf(node, lockfiles);
+      const circumstances = this.#circumstancesOf(node, `${answerFor(node) ?? ''}${lockfiles}`);
       return circumstances === null ? [] : [[node, circumstances] as const];
     });
     return { by_node: Object.fromEntries(circumstancesByNode) };
@@ -327,6 +333,12 @@ export class TrackStore {
       this.#record.noteDoubt(key, node);
     }
     this.#write();
+  }
+
+  /** Each command gets a first try on these nodes again, and none avoids them any more. */
+  forgetNodes(nodes: readonly NodeId[]): void {
+    for (const node of nodes) this.#record.forgetNode(node);
+    if (nodes.length > 0) this.#write();
   }
 
   /** The command has failed on a node whose disk was nearly full, and then passed here. */

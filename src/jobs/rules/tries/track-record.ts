@@ -252,6 +252,17 @@ export class TrackRecord {
       this.#passed.set(key, this.#otherPasses(key, node, lockfiles));
   }
 
+  /** Forgets what the node has passed, and for what it is left out. */
+  forgetNode(node: string): void {
+    // A copy is walked, since setting a key moves it to the end.
+    for (const [key, passes] of Array.from(this.#passed)) {
+      const ofOthers = passes.filter(({ id }) => id.split(' ')[0] !== node);
+      this.#passed.set(key, ofOthers);
+      this.#signs.delete(`${key} ${node}`);
+    }
+    this.#leftOut = this.#leftOut.filter((entry) => entry.node !== node);
+  }
+
   noteDoubt(key: string, node: string): void {
     this.#doubts.set(`${key} ${node}`, true);
   }

@@ -298,6 +298,7 @@ describe('secrets', () => {
     notices: [],
     files: [{ path: '.env', decision: 'send' }],
     variables: [],
+    answers: [],
   };
 
   test('`secrets send` decides for the directory that one is in', async () => {

@@ -240,7 +240,7 @@ describe('apply, workspaces and secrets', () => {
       { path: 'key.pem', decision: 'skip' },
       { path: HOSTILE, decision: 'send' },
     ] as const;
-    const view = secretsView({ root: '/p', notices: [], files, variables: [] });
+    const view = secretsView({ root: '/p', notices: [], files, variables: [], answers: [] });
     expect(view.split('\n')).toEqual([
       '/p:',
       '  not decided  .env',
@@ -251,7 +251,7 @@ describe('apply, workspaces and secrets', () => {
   });
 
   test('a project without secrets is said to have none', () => {
-    expect(secretsView({ root: '/p', notices: [], files: [], variables: [] })).toBe(
+    expect(secretsView({ root: '/p', notices: [], files: [], variables: [], answers: [] })).toBe(
       '/p: no untracked secrets',
     );
   });

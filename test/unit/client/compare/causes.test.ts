@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { causesOf } from '../../../../src/client/compare/causes.ts';
 import type { SingleRun } from '../../../../src/client/compare/single-run.ts';
 
-const NO_SECRETS = { root: '/shop', notices: [], files: [], variables: [] };
+const NO_SECRETS = { root: '/shop', notices: [], files: [], variables: [], answers: [] };
 
 const runOn = (name: string, tools: readonly string[], output = ''): SingleRun =>
   ({

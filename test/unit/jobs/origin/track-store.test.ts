@@ -58,6 +58,30 @@ it('a group of checks goes only to the nodes that have passed them all', () => {
   expect([...(unfit?.keys() ?? [])]).toEqual([ATTIC]);
 });
 
+it('a forgotten node has no pass for the next daemon, and the others keep theirs', () => {
+  const jobs = folder();
+  const earlier = storeIn(jobs);
+  for (const node of [TOWER, ATTIC]) earlier.notePass(CHECKS[0], node, 'lockfiles');
+  earlier.forgetNodes([TOWER]);
+  const passed = [TOWER, ATTIC].filter((node) =>
+    storeIn(jobs).hasPassedOn(CHECKS[0], node, 'lockfiles'),
+  );
+  expect(passed).toEqual([ATTIC]);
+});
+
+it('a forgotten node is not left out any more, and the others still are', async () => {
+  const store = storeIn(folder());
+  for (const node of [TOWER, ATTIC]) store.noteWrongFailure(CHECKS[0], node, '');
+  store.forgetNodes([TOWER]);
+  expect([...(await store.leftOutNodes(CHECKS[0] as JobSpec)).keys()]).toEqual([ATTIC]);
+});
+
+it('the units of a split run meet other circumstances after a changed answer', async () => {
+  const store = storeIn(folder());
+  const after = (answer: string) => store.circumstances(CHECKS[0] as JobSpec, () => answer);
+  expect(await after('send')).not.toEqual(await after('skip'));
+});
+
 it('a group without checks goes to any node', () => {
   expect(storeIn(folder()).nodesUnfitForGroup([])).toEqual(new Map());
 });
