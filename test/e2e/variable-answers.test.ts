@@ -116,7 +116,7 @@ describe('the question', () => {
 
   it.each([
     { who: '`--yes`', words: ['init', '--yes'], added: {} },
-    { who: 'an agent', words: ['init'], added: { CLAUDECODE: '1' } },
+    { who: 'an agent', words: ['init'], added: { CLAUDE_CODE_SESSION_ID: 'one' } },
   ])('$who is not asked, and is told the two commands', async ({ words, added }) => {
     const { shown } = await atTerminal(desk, words, [], { cwd, env: { ...env, ...added } });
     expect(shown).toMatch(/secrets send --variables.*secrets skip --variables/);
@@ -172,10 +172,11 @@ describe('doctor', () => {
 
 describe('compare', () => {
   let suites = 0;
-  /** Its test fails without the token, whose name no source has. */
+  /** Its test fails without the token, whose name no source has, and is long enough to leave. */
   const suite = (): string =>
     project(`suite${++suites}`, {
-      'a.test.js': "require('node:assert').ok(process.env['SHOP_' + 'TOKEN']);",
+      'a.test.js':
+        "setTimeout(() => {}, 1100); require('node:assert').ok(process.env['SHOP_' + 'TOKEN']);",
     });
   const compare = (folder: string) =>
     desk.run(['compare', '--json', '--on', 'tower', '--', 'node --test'], { cwd: folder, env });
