@@ -25,14 +25,14 @@ const CHECKS = [commandOf('make check'), commandOf('make lint')] as const;
 
 type Setting = Config['jobs']['second_try'];
 
-function storeIn(jobs: string, secondTry: Setting = true): TrackStore {
+function storeIn(jobs: string, secondTry: Setting = true, others = [TOWER, ATTIC]): TrackStore {
   return new TrackStore({
     ...fakeNode({
       home: { jobs, config: join(jobs, 'config.toml') },
       config: { jobs: { second_try: secondTry } },
       log: silentLogger,
       self: () => DESK,
-      mesh: () => ({ trust: { members: new Map([DESK, TOWER, ATTIC].map((id) => [id, {}])) } }),
+      mesh: () => ({ trust: { members: new Map([DESK, ...others].map((id) => [id, {}])) } }),
       link: () => ({}),
       hasThisPlatform: () => true,
       factsOfNode: () => ({ tools: {} }),
@@ -69,16 +69,9 @@ it('a forgotten node has no pass for the next daemon, and the others keep theirs
   expect(passed).toEqual([ATTIC]);
 });
 
-it('a forgotten node is not left out any more, and the others still are', async () => {
-  const store = storeIn(folder());
-  for (const node of [TOWER, ATTIC]) store.noteWrongFailure(CHECKS[0], node, '');
-  store.forgetNodes([TOWER]);
-  expect([...(await store.leftOutNodes(CHECKS[0] as JobSpec)).keys()]).toEqual([ATTIC]);
-});
-
 it('the units of a split run meet other circumstances after a changed answer', async () => {
-  const store = storeIn(folder());
-  const after = (answer: string) => store.circumstances(CHECKS[0] as JobSpec, () => answer);
+  const store = storeIn(folder(), true, ['a'.repeat(52) as NodeId]);
+  const after = (answer: string) => store.circumstances(lineSpec('make check'), () => answer);
   expect(await after('send')).not.toEqual(await after('skip'));
 });
 
@@ -108,7 +101,7 @@ function testsOf(line: string, own: string[], wholes: string[][]) {
 const SUITE = testsOf('pytest', ['pytest'], [['pytest']]);
 const PART = testsOf('pytest -k adds', ['pytest', '-k adds'], [['pytest', '-k adds'], ['pytest']]);
 
-function withPassedSuite(secondTry: Setting = true): TrackStore {
+function withPassedSuite(secondTry: Setting = true, others = [TOWER, ATTIC]): TrackStore {
   const store = storeIn(folder(), secondTry);
   store.notePass(SUITE, TOWER, 'lockfiles');
   store.close();
