@@ -101,7 +101,7 @@ function testsOf(line: string, own: string[], wholes: string[][]) {
 const SUITE = testsOf('pytest', ['pytest'], [['pytest']]);
 const PART = testsOf('pytest -k adds', ['pytest', '-k adds'], [['pytest', '-k adds'], ['pytest']]);
 
-function withPassedSuite(secondTry: Setting = true, others = [TOWER, ATTIC]): TrackStore {
+function withPassedSuite(secondTry: Setting = true): TrackStore {
   const store = storeIn(folder(), secondTry);
   store.notePass(SUITE, TOWER, 'lockfiles');
   store.close();
