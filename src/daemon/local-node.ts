@@ -204,9 +204,9 @@ export class LocalNode {
     const { origin, history, track } = this.#services;
     return {
       explain: ({ spec }, _signal, environment, parent) =>
-        this.#explainPlacement(this.#withCwdHere(parent, spec), environment),
+        this.#explainPlacement(this.#nestedIn(parent, spec), environment),
       awaited_secrets: ({ spec }, _signal, environment, parent) =>
-        this.#withPrepared(this.#withCwdHere(parent, spec), environment, async (prepared) => ({
+        this.#withPrepared(this.#nestedIn(parent, spec), environment, async (prepared) => ({
           awaited: this.#services.explain.awaitedSecrets(prepared),
         })),
       comparison_terms: ({ spec }, _signal, environment) =>
@@ -216,7 +216,7 @@ export class LocalNode {
           avoidDifferingNode(track, prepared, report),
         ),
       split_offer: ({ spec, took_ms: tookMs }, _signal, environment, parent) =>
-        this.#offerSplit(this.#withCwdHere(parent, spec), tookMs, environment),
+        this.#offerSplit(this.#nestedIn(parent, spec), tookMs, environment),
       classify: ({ spec }, _signal, environment) => {
         const self = origin.candidates().find(({ isSelf }) => isSelf);
         const isOverloaded = self?.load?.overloaded === true;
@@ -240,8 +240,8 @@ export class LocalNode {
         this.#requireRoomForJob();
         // If the network has come back since the last check, the job must wait for the new links.
         if (spec.batch === undefined) this.#services.mesh().checkAddresses();
-        const specHere = this.#withCwdHere(parent?.job ?? null, spec);
-        return originJobs.submit(specHere, streams, onEvent, parent, environment);
+        const nested = this.#nestedIn(parent?.job ?? null, spec);
+        return originJobs.submit(nested, streams, onEvent, parent, environment);
       },
       attach: (params, streams, onEvent, environment) => {
         const offsets = { stdout: params.stdout_offset, stderr: params.stderr_offset };
@@ -310,17 +310,25 @@ export class LocalNode {
   #depthOf(job: string): number | null {
     const { projects, executor, originJobs } = this.#services;
     if (projects.preparer.running.has(job)) return NESTING_MAX;
-    return isJobId(job) ? (executor.nestingOf(job) ?? originJobs.nestingOf(job)) : null;
+    if (!isJobId(job)) return null;
+    return executor.nestingOf(job) ?? originJobs.submissionOf(job)?.nesting ?? null;
   }
 
   /**
-   * Translates `spec.cwd` to the path here: the job `parent`, which submits `spec`, may see its
-   * project elsewhere.
+   * The job `parent`, which submits `spec`, may see its project at another path, so `cwd` is
+   * translated to the one here. It may also have secrets, which limit where `spec` may run.
    */
-  #withCwdHere(parent: string | null, spec: JobSpec): JobSpec {
-    const place =
-      parent !== null && isJobId(parent) ? this.#services.projects.placeIn(parent) : null;
-    return place === null ? spec : { ...spec, cwd: place.toTree(spec.cwd) };
+  #nestedIn(parent: string | null, spec: JobSpec): JobSpec {
+    if (parent === null || !isJobId(parent)) return spec;
+
+    const { projects, executor, originJobs } = this.#services;
+    const ownJob = originJobs.submissionOf(parent);
+    const recipients = ownJob ? ownJob.spec.secret_recipients : executor.secretRecipientsOf(parent);
+    return {
+      ...spec,
+      cwd: projects.placeIn(parent)?.toTree(spec.cwd) ?? spec.cwd,
+      ...(recipients && { secret_recipients: recipients }),
+    };
   }
 
   #explainPlacement(spec: JobSpec, environment: ClientEnvironment | null) {

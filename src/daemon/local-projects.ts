@@ -19,6 +19,7 @@ import {
   type ProjectPlace,
   ProjectRegistry,
   ProjectService,
+  recipientsOfSentFiles,
   removedAmong,
   reportRemoved,
   reportRemovedAgain,
@@ -294,6 +295,11 @@ export class LocalProjects implements ProjectSync {
 
   projectOf(job: JobId): Project | null {
     return this.service.scannedFor(job)?.project ?? null;
+  }
+
+  recipientsOfSentFiles(job: JobId, node: NodeId): readonly ReadonlySet<NodeId>[] {
+    const scanned = this.service.scannedFor(job);
+    return scanned === null ? [] : recipientsOfSentFiles(scanned, node, this.secrets);
   }
 
   /** Forgets what was kept for a job's files, except changes that may still be applied. */

@@ -27,7 +27,7 @@ export { LiveRounds } from './origin/live-rounds.ts';
 export { decisionsOf, settingsOf } from './origin/joined-folders.ts';
 export { undecidedFilesOf } from './origin/placement-terms.ts';
 export { ProjectRegistry } from './origin/project-registry.ts';
-export { laterMembersNotices } from './origin/later-members.ts';
+export { laterMembersNotices, recipientsOfSentFiles } from './origin/later-members.ts';
 export { ProjectService } from './origin/project-service.ts';
 export {
   checkProjectSettings,

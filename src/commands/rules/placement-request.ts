@@ -83,6 +83,8 @@ export interface PlacementRequest {
   readonly spreadsToHomes?: true;
   /** The job has `--no-return`. Unless this node is named, it runs only on a copy of its project. */
   readonly needsSnapshot?: true;
+  /** The job's parent may have secrets, so it leaves only if the user chooses one of these nodes. */
+  readonly secretRecipients?: readonly NodeId[];
   /** What keeps the job here in automatic routing. Absent: nothing. */
   readonly reasonToStay?: ReasonToStay;
   /** For its secret variables, the job may go only to these nodes, which have a standing answer. */

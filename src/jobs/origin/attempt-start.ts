@@ -7,7 +7,7 @@ import {
   runsInBackground,
 } from '../../protocol/jobs/job-spec.ts';
 import { STREAM_WINDOW_BYTES } from '../../protocol/streams/stream-mux.ts';
-import { type AttemptKey, messageOf } from '../../util/index.ts';
+import { type AttemptKey, messageOf, type NodeId } from '../../util/index.ts';
 import { FOLLOWER_WAIT_MS } from '../containers/followed-containers.ts';
 import type { JobLink } from '../job-links.ts';
 import { isAutomatic } from '../rules/scheduling/node-objections.ts';
@@ -23,6 +23,7 @@ import { isStillConnected, type SharedState } from './shared-state.ts';
 import { type AttemptStreams, NO_OUTPUT } from './origin-streams.ts';
 import { contextForNode } from './outgoing-messages.ts';
 import { otherFolderNotices } from './records/record-notices.ts';
+import { secretRecipientsOf } from './secret-recipients.ts';
 import type { SentVariables } from './sent-environment.ts';
 import { beginWatching } from './watchers/watchers.ts';
 
@@ -40,6 +41,7 @@ interface Inheritance {
   /** Undefined if the submitter's variables need no filtering. */
   readonly variables: SentVariables | undefined;
   readonly context: JobContext | undefined;
+  readonly secretRecipients: NodeId[] | undefined;
 }
 
 export function startAttempt(shared: SharedState, placed: PlacedAttempt): void {
@@ -59,6 +61,7 @@ function startLinkedAttempt(shared: SharedState, linked: LinkedAttempt): void {
   const inheritance = {
     variables: sent?.at(place.cwd),
     context: contextForNode(shared, place.node, stage.context),
+    secretRecipients: secretRecipientsOf(shared, active, place.node, sent?.secretNames ?? []),
   };
   const attempt = newAttempt(sent, [...fileNotices(shared, linked), ...differenceNotices(place)]);
   active.attempt = attempt;
@@ -190,7 +193,7 @@ function sendStart(shared: SharedState, linked: LinkedAttempt, inheritance: Inhe
 
 function attemptSpecOf(
   active: ActiveJob,
-  { variables, context }: Inheritance,
+  { variables, context, secretRecipients }: Inheritance,
   streams: AttemptStreams | null,
 ): AttemptSpec {
   const { group, shell, unrecorded, serves } = active.spec;
@@ -207,6 +210,7 @@ function attemptSpecOf(
     reconnect_ms: active.attempt?.longWaitMs,
     stdin: streams !== null && streams.stdin !== null,
     nesting: active.entry.nesting,
+    secret_recipients: secretRecipients,
   };
 }
 

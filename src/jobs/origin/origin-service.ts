@@ -13,6 +13,7 @@ import {
   type TerminalSize,
 } from '../../protocol/jobs/job-spec.ts';
 import type { JobMessage, StopSignal } from '../../protocol/jobs/jobs.ts';
+import type { OpenEntry } from '../../protocol/jobs/journal-entries.ts';
 import { RepeatedNotices, type SentFiles } from '../../sync/index.ts';
 import {
   isJobId,
@@ -425,9 +426,9 @@ export class OriginService {
         store.replaceRecord({ ...record, all_applied: true });
   }
 
-  /** The nesting depth of an unfinished job; null if the job is unknown or has finished. */
-  nestingOf(job: JobId): number | null {
-    return this.#shared.store.open.get(job)?.nesting ?? null;
+  /** How an unfinished job was submitted; undefined if the job is unknown or has finished. */
+  submissionOf(job: JobId): Pick<OpenEntry, 'nesting' | 'spec'> | undefined {
+    return this.#shared.store.open.get(job);
   }
 
   parentOf(job: JobId): JobId | null {

@@ -56,6 +56,11 @@ export interface ProjectSync {
   /** Finds the project whose files are sent for a job. It is null if the job sends no files. */
   projectOf(job: JobId): Project | null;
   /**
+   * For each secret file that the job takes to this node, the members that may have it.
+   * @throws MeshError `bad_config`
+   */
+  recipientsOfSentFiles(job: JobId, node: NodeId): readonly ReadonlySet<NodeId>[];
+  /**
    * Called when the job has finished and its journal says so.
    * @param ranOn the node that ran it; null if none did
    */

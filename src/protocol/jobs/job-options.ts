@@ -9,6 +9,7 @@ type OfCaller =
   | 'umask'
   | 'context'
   | 'submitter'
+  | 'secret_recipients'
   | 'from_mcp'
   | 'typed'
   | 'stdout_is_file';

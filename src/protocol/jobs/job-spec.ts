@@ -4,6 +4,7 @@ import { isJobId, PORT_MAX } from '../../util/index.ts';
 import { FUNCTION_NAME } from './inherited-variables.ts';
 import { LOCK_NAME, LOCKS_MAX, PRIORITY_MAX, RETRIES_MAX, SUBMITTER_CHARS_MAX } from '../limits.ts';
 import { ARCH_NAMES, OS_NAMES } from '../mesh/facts.ts';
+import { MEMBERS_MAX } from '../mesh/membership.ts';
 import { nodeIdSchema } from '../mesh/trust.ts';
 
 /**
@@ -347,6 +348,11 @@ export const jobSpecSchema = z.object({
   typed: z.boolean().optional(),
   /** The client writes stdout into a file, as after `> out.txt`. */
   stdout_is_file: z.literal(true).optional(),
+  /**
+   * The job may have secrets of another node. So what it submits stays on its node, unless it names
+   * one of these, which may have them all. The daemon copies this from a job's parent.
+   */
+  secret_recipients: z.array(nodeIdSchema).max(MEMBERS_MAX).optional(),
   /** `shell --no-record`: the output is passed on to the origin, and written to no disk. */
   unrecorded: z.boolean().optional(),
 });
@@ -417,7 +423,8 @@ export const attemptSpecSchema = z.object({
    * `jobs.reconnect_s`.
    */
   reconnect_ms: z.number().positive().optional(),
-  ...jobSpecSchema.pick({ shell: true, unrecorded: true, serves: true }).shape,
+  ...jobSpecSchema.pick({ shell: true, unrecorded: true, serves: true, secret_recipients: true })
+    .shape,
   /**
    * Locale variables that were set by `--env`. The executor keeps these even if it lacks the
    * locale.

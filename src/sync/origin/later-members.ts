@@ -67,6 +67,39 @@ export function laterMembersNotices(sends: Recipients, view: MeshView): string[]
   return [`${causeText(namesOf(members), names)}. ${remedyText(names)}`];
 }
 
+/**
+ * For each secret file that a job takes to this node, the members that may have it. One that is only
+ * sent by `--include` has none.
+ */
+export function recipientsOfSentFiles(
+  { project, survey, sync }: JobProject,
+  node: NodeId,
+  secrets: Pick<SecretDecisions, 'recipientsAt'>,
+): ReadonlySet<NodeId>[] {
+  if (survey.sentSecrets.length === 0) return [];
+  const roots = rootsOf(project);
+  const [ownRoot = project.root] = roots;
+  const sends = roots.flatMap((root) =>
+    [...secrets.recipientsAt(root)].map(([key, recipients]) => ({ root, key, recipients })),
+  );
+
+  return survey.sentSecrets.flatMap((path) => {
+    const file = join(project.root, textOfBytes(path));
+    const ofDecisions = sends
+      .filter(({ root, key }) => isAbout(root, key, file))
+      .map(({ recipients }) => recipients);
+    if (ofDecisions.length === 0) return new Set<NodeId>();
+
+    const isIncluded = sync.include.includes(relative(ownRoot, file));
+    return isIncluded || ofDecisions.every((recipients) => recipients.has(node)) ? ofDecisions : [];
+  });
+}
+
+function isAbout(root: string, key: string, file: string): boolean {
+  const path = join(root, textOfBytes(key));
+  return key.endsWith('/') ? file.startsWith(path) : file === path;
+}
+
 /** The decisions by which a file of the scan or a variable of the submitter would be sent. */
 function secretsOfJob(
   { project, survey, sync }: JobProject,
@@ -89,9 +122,7 @@ function secretsOfJob(
         return { name: nameOf(key), recipients, answers };
       }
       const path = join(root, textOfBytes(key));
-      const isSent = key.endsWith('/')
-        ? files.some((file) => file.startsWith(path))
-        : files.includes(path);
+      const isSent = files.some((file) => isAbout(root, key, file));
       return isSent ? { name: relative(ownRoot, path) || '.', recipients } : [];
     }),
   );

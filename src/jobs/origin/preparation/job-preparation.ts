@@ -276,6 +276,7 @@ const placementByWords = (spec: JobSpec, classified: Classification) => ({
   ...(spec.shell === true || isSlotless(spec, classified) ? { slotless: true as const } : {}),
   ...(classified.coreUse !== null && { coreUse: classified.coreUse }),
   ...(classified.containers === null ? {} : { usesContainers: true as const }),
+  ...(spec.secret_recipients && { secretRecipients: spec.secret_recipients }),
   ...(spec.avoid.length > 0 ? { avoid: spec.avoid } : {}),
 });
 

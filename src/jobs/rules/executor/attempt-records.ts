@@ -180,6 +180,8 @@ export class AttemptRecords {
     const attempts: RestoredAttempt[] = this.running.map((facts) => ({
       ...givenAttemptOf(facts),
       kind: 'running',
+      // The journal does not say whether it has secrets, or who else may have them.
+      secretRecipients: [facts.from],
     }));
     const acked: AttemptKey[] = [];
     for (const facts of this.#ended.values()) {

@@ -56,6 +56,8 @@ export interface GivenAttempt extends AttemptKey {
    */
   readonly reconnectMs?: number | undefined;
   readonly nesting: number;
+  /** See `secret_recipients` of `JobSpec`. */
+  readonly secretRecipients?: NodeId[] | undefined;
   readonly grant: Grant;
 }
 

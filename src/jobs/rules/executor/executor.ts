@@ -140,6 +140,10 @@ export class Executor {
     return this.#attempts.all('running').find((attempt) => attempt.job === job)?.nesting ?? null;
   }
 
+  secretRecipientsOf(job: JobId): NodeId[] | undefined {
+    return this.#attempts.all('running').find((attempt) => attempt.job === job)?.secretRecipients;
+  }
+
   /** The jobs in which a running job is nested, the nearest first. */
   ancestorsOf(job: JobId): JobId[] {
     const grant = this.#attempts.all('running').find((attempt) => attempt.job === job)?.grant;
@@ -282,6 +286,7 @@ export class Executor {
       from,
       isBackground: start.spec.durable,
       nesting: start.spec.nesting,
+      secretRecipients: start.spec.secret_recipients,
       grant,
       isStarted: false,
       link: { kind: 'up' },

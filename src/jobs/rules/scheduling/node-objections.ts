@@ -65,6 +65,7 @@ export function assessNode(
     ...barredReasons(node, request),
     ...stateReasons(node),
     ...snapshotReasons(node, request),
+    ...nestingReasons(node, request),
     ...requirementReasons(request.requires, node.facts, node.load, hasTool),
   ];
   if (isAutomatic(request) && request.avoid?.includes(node.id) === true) {
@@ -130,6 +131,17 @@ function snapshotReasons({ isSelf, name }: Candidate, request: PlacementRequest)
   return folderAdvice !== undefined
     ? [predicateOf('other', 'gets no snapshot for --no-return outside a project (add --sync .)')]
     : [];
+}
+
+/** This node can't tell which files and variables of a nested job hold the secrets of its parent. */
+function nestingReasons({ id, isSelf }: Candidate, request: PlacementRequest): Reason[] {
+  const { secretRecipients } = request;
+  if (secretRecipients === undefined || isSelf) return [];
+
+  if (!secretRecipients.includes(id))
+    return [predicateOf('secrets', 'may not get the secrets of the job that calls this command')];
+  const text = 'gets a command from inside a job with secrets only if you name it';
+  return isUserPlaced(request) ? [] : [predicateOf('secrets', text)];
 }
 
 /** The reasons against sending the project's files to the node. This node has them already. */

@@ -15,6 +15,7 @@ function fakeSync({ runsInTree = true, notStarted = [] as string[] }): ProjectSy
   return {
     sync: { openChannelTo: ignore, begin: ignore, abort: ignore },
     projectOf: () => null,
+    recipientsOfSentFiles: () => [],
     returns: {
       nodeOf: () => (runsInTree ? BETA : null),
       otherPathOf: () => null,

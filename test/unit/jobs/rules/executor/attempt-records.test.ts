@@ -138,7 +138,15 @@ describe('after a restart of the daemon', () => {
     const restored = records.restore([{ ...key(1), kind: 'running' }], 9);
     expect(restored).toMatchObject({ entries: [], given: [] });
     expect(restored.attempts).toEqual([
-      { ...key(1), kind: 'running', from: ORIGIN, isBackground: false, nesting: 1, grant },
+      {
+        ...key(1),
+        kind: 'running',
+        from: ORIGIN,
+        isBackground: false,
+        nesting: 1,
+        secretRecipients: [ORIGIN],
+        grant,
+      },
     ]);
   });
 
