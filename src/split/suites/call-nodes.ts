@@ -16,7 +16,10 @@ import type { Place } from './call-result.ts';
 export class CallNodes {
   readonly explained: ExplainReport;
   readonly status: StatusReport;
-  /** What the project holds and does not send; null outside of a project. */
+  /**
+   * What the project holds and does not send, with the answers of only those nodes that may get a
+   * part; null outside of a project.
+   */
   readonly secrets: SecretsReport | null;
   /** Null if a failure counts on every node. */
   readonly circumstances: ApiResults['circumstances']['by_node'];
@@ -50,7 +53,11 @@ export class CallNodes {
     this.#spec = spec;
     this.explained = explained;
     this.status = status;
-    this.secrets = secrets;
+    const candidates = new Set<string>(explained.candidates.map(({ id }) => id));
+    this.secrets = secrets && {
+      ...secrets,
+      answers: secrets.answers.filter(({ node_id: id }) => candidates.has(id)),
+    };
     this.circumstances = circumstances;
   }
 

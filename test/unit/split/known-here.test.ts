@@ -27,13 +27,14 @@ const resultOf = (cases: readonly TestCase[], more: Partial<UnitResult> = {}): U
   return { unit: UNIT, cases, makeup: undefined, isCutShort: false, ...more };
 };
 const WITH_SKIP = resultOf([caseOf('one', 'passed'), caseOf('two', 'skipped')]);
+const NO_HISTORY = { costs_ms: [], speeds: {}, failed: [], longest_ms: 0, seen_here: [] };
 
 function knownIn(
   cwd: string,
   seen: CallHistory['seen_here'] = [],
   env: Record<string, string> = {},
 ): KnownHere {
-  const history = { costs_ms: [], speeds: {}, failed: [], longest_ms: 0, seen_here: seen };
+  const history = { ...NO_HISTORY, seen_here: seen };
   const variables = Object.keys(env).map((name) => ({ name, decision: null }));
   const secrets = {
     root: cwd,
@@ -131,6 +132,25 @@ it('a test file that names a withheld variable runs here from the start', () => 
   const { cwd } = afterRunHere();
   expect(knownIn(cwd, [], { SHOP_API_KEY: 'k' }).needsThisMachine(UNIT)).toBe(true);
 });
+
+it.each([
+  { decisions: ['send', 'send'], staysHere: false },
+  { decisions: ['send', 'skip'], staysHere: true },
+  { decisions: ['send', null], staysHere: true },
+] as const)(
+  'with the answers $decisions, a test file that names a secret stays here: $staysHere',
+  ({ decisions, staysHere }) => {
+    const { cwd } = afterRunHere();
+    const known = new KnownHere({ program: [], args: [], cwd, env: {} }, SUITE, NO_HISTORY, {
+      root: cwd,
+      notices: [],
+      files: [],
+      variables: [{ name: 'SHOP_API_KEY', decision: null, by_answer: true }],
+      answers: decisions.map((decision, at) => ({ node: `n${at}`, node_id: `${at}`, decision })),
+    });
+    expect(known.needsThisMachine(UNIT)).toBe(staysHere);
+  },
+);
 
 it('a test file that names none of the withheld variables may run on any node', () => {
   const { cwd } = afterRunHere();

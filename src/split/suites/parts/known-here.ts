@@ -31,6 +31,15 @@ const skipsIn = (cases: readonly TestCase[]): string[] =>
     .filter((one) => one.status === 'skipped' && one.isSkippedEverywhere !== true)
     .map(({ name }) => name);
 
+function withheldIn({ variables = [], answers }: SecretsReport): string[] {
+  const allAreSent = answers.every(({ decision }) => decision === 'send');
+  return variables
+    .filter(
+      ({ decision, by_answer: isByAnswer }) => !(isByAnswer ? allAreSent : decision === 'send'),
+    )
+    .map(({ name }) => name);
+}
+
 export class KnownHere {
   readonly #cwd: string;
   readonly #areUnitsFiles: boolean;
@@ -52,9 +61,7 @@ export class KnownHere {
     this.#cwd = call.cwd;
     this.#areUnitsFiles = suite.noun === 'file';
     this.#seen = new Map(history.seen_here);
-    this.#withheldVariables = (secrets?.variables ?? [])
-      .filter(({ decision }) => decision !== 'send')
-      .map(({ name }) => name);
+    this.#withheldVariables = secrets === null ? [] : withheldIn(secrets);
 
     const namesOfSetVariables = Object.keys(call.env).filter((name) => call.env[name]);
     const secretStamps = (secrets?.files ?? []).map(({ path }) => [
