@@ -5,6 +5,7 @@ import type { Caller } from '../../../commands/index.ts';
 import { CONTAINER_TOOLS } from '../../../commands/rules/classes/containers.ts';
 import { isCompose } from '../../../commands/rules/classes/engine-use.ts';
 import { fileRunBy } from '../../../commands/rules/classes/named-work.ts';
+import { withParents } from '../../../platform/files/with-parents.ts';
 import { textOf } from '../../rules/history/command-key.ts';
 import type { ExaminedCommand } from './examine-command.ts';
 
@@ -14,6 +15,7 @@ const UNSETS = String.raw`\b(?:unset|env -u) `;
 const LINE_OF_COMMENT = /^[ \t]*(?:#|\/\/) .*/gm;
 const DOCKERFILE = /(?:docker|container)file/i;
 const COMPOSE_FILE = /compose[^/]*\.ya?ml$/;
+const YAML_FILE = /\.ya?ml$/;
 const FILE_OPTION = /(?:^| )(?:-f|--file)[ =](\S+)/g;
 
 /** Those of the variables that the command names. */
@@ -32,14 +34,19 @@ export async function namedBy(
 
     const isSetByLine = new RegExp(`\\b${name}=|${UNSETS}${name}\\b`).test(line);
     const isInTasks = caller.calls.some(
-      ({ invocation, usedVariables }) =>
-        usedVariables.has(name) ||
-        (invocation.scripts.length > 0 && invocation.argv.some(({ text }) => read.test(text))),
+      (call) =>
+        call.usedVariables.has(name) ||
+        (inheritsInTask(call, name) && call.invocation.argv.some(({ text }) => read.test(text))),
     );
     const isInFiles = texts.some((text) => read.test(partThatInherits(text, name)));
     return !isSetByLine && (isInTasks || isInFiles);
   });
 }
+
+/** Whether a call stands in a package's script or in a recipe, and sees the shell's value there. */
+const inheritsInTask = ({ invocation, caller, variables }: Call, name: string): boolean =>
+  (invocation.scripts.length > 0 || (caller !== undefined && scriptOf(caller).length === 0)) &&
+  !Object.hasOwn(variables, name);
 
 /** A script that sets or unsets a variable, as for a test database, no longer sees the shell's value. */
 function partThatInherits(script: string, name: string): string {
@@ -61,7 +68,7 @@ function scriptOf({ invocation, folder }: Call): string[] {
   return word === undefined ? [] : [resolve(folder, word.text)];
 }
 
-/** The files that a call names with `-f`, or else those in its folder and in its build's context. */
+/** The files that a call names with `-f`, or else those of its build's context or its compose project. */
 async function containerFilesOf(
   { invocation, program, words, operands, folder }: Call,
   { classified: { containers }, caller: { reader } }: ExaminedCommand,
@@ -70,11 +77,19 @@ async function containerFilesOf(
   const composes = isCompose(invocation);
   if (!composes && !containers.mayBuild) return [];
 
-  const named = [...words.join(' ').matchAll(FILE_OPTION)].map(([, path = '']) => path);
-  if (named.length > 0) return named.map((path) => resolve(folder, path));
+  // In `compose run app make -f ci.mk`, the option is that of the container's command.
+  const named = [...words.join(' ').matchAll(FILE_OPTION)]
+    .map(([, path = '']) => resolve(folder, path))
+    .filter((path) => !composes || YAML_FILE.test(path));
+  if (named.length > 0) return named;
 
-  const context = resolve(folder, composes ? '.' : (operands.at(-1) ?? '.'));
   const isRead = (name: string): boolean =>
     (composes && COMPOSE_FILE.test(name)) || (containers.mayBuild && DOCKERFILE.test(name));
-  return (await reader.names(context)).filter(isRead).map((name) => join(context, name));
+  // Compose takes the nearest file, also in the folders above.
+  for (const one of composes ? withParents(folder) : [resolve(folder, operands.at(-1) ?? '.')]) {
+    const names = await reader.names(one);
+    if (!composes || names.some((name) => COMPOSE_FILE.test(name)))
+      return names.filter(isRead).map((name) => join(one, name));
+  }
+  return [];
 }
