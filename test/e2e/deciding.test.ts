@@ -23,7 +23,8 @@ afterAll(() => mesh.stop());
 type Texts = Readonly<Record<string, string>>;
 
 const drawn = (): string => randomBytes(18).toString('base64url');
-const DSN = drawn();
+/** Only its file makes this value a secret. */
+const DSN = 'errors-of-the-shop';
 const BUILD = 'echo "built $$(test -e .env && echo with || echo without)" | tee built';
 
 /** Its `.env` is undecided, and sets SHOP_DSN. */
@@ -135,7 +136,10 @@ describe('with several undecided files and variables', () => {
 
   it.each(['secrets send', 'secrets skip --all .env'])('`%s` is refused', async (words) => {
     const { code, said } = await withMany().meshwork(words);
-    expect({ code, said }).toEqual({ code: 125, said: expect.stringContaining('names or --all') });
+    expect({ code, said }).toEqual({
+      code: 125,
+      said: expect.stringContaining('either names, --all or'),
+    });
   });
 });
 
@@ -288,7 +292,7 @@ describe('a job that has to leave', () => {
   ])('`%s` is refused, since it names an undecided URL with a password', async (words) => {
     expect(await withDatabase()(words)).toMatchObject({
       code: 125,
-      said: expect.stringContaining('secrets send DATABASE_URL'),
+      said: expect.stringMatching(/DATABASE_URL.*secrets send --variables/),
     });
   });
 
@@ -307,7 +311,7 @@ describe('a job that has to leave', () => {
     });
   });
 
-  it('a variable that is only named like a secret does not stop it', async () => {
+  it('a secret variable that only the sources name does not stop it', async () => {
     const project = shop({ MAPS_KEY: drawn() }, { 'app.js': 'process.env.MAPS_KEY' });
     await project.meshwork('secrets skip .env');
     expect(await project.meshwork('run --on tower -- make build')).toMatchObject({ code: 0 });

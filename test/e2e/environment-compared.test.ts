@@ -37,6 +37,7 @@ async function startMesh(): Promise<void> {
     facts: { desk: { cpu_percent: 95 } },
     env: { desk: { HOME: homes.desk }, tower: { HOME: homes.tower } },
   });
+  await mesh.node('desk').answer('skip');
 }
 
 beforeAll(async () => {
@@ -151,7 +152,7 @@ describe('the variables of the login', () => {
     const result = await run(project('login', 'true'), OF_LOGIN, '--on', 'tower', '--', line);
     expect(result).toMatchObject({
       stdout: '1|large||/bin/sh|\n',
-      notices: [expect.stringContaining('APP_HOME'), expect.stringContaining('APP_TOKEN')],
+      notices: [expect.stringContaining('APP_HOME')],
     });
   });
 

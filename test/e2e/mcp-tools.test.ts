@@ -22,6 +22,7 @@ let session: McpSession;
 
 beforeAll(async () => {
   mesh = await TestMesh.start(['origin', 'peer']);
+  await mesh.node('origin').answer('skip');
   folder = mesh.folder('project');
   writeFileSync(
     join(folder, 'a.test.mjs'),

@@ -179,10 +179,11 @@ describe('what only this machine has', () => {
         ),
     },
     {
-      lack: 'a secret that no source names',
+      lack: 'a skipped secret',
       way: 'run',
-      make: () => {
+      make: async () => {
         const made = project("if (!process.env['OWN_API' + '_TOKEN']) fail();");
+        await desk.must(['secrets', 'skip', 'OWN_API_TOKEN'], made.options);
         return { ...made, options: { ...made.options, env: { ...env, OWN_API_TOKEN: 'hush' } } };
       },
     },
@@ -192,7 +193,7 @@ describe('what only this machine has', () => {
     expect(made.ran()).toEqual(['tower', 'desk']);
   });
 
-  it('a build whose sources name a secret stays here, and says so, until that is sent', async () => {
+  it('a build with an undecided secret stays here, and says so, until that is sent', async () => {
     const { cwd } = project('console.log(process.env.MAPS_KEY);', BUILDS);
     const options = { cwd, env: { ...env, MESHWORK_HOME: desk.home, MAPS_KEY: 'hush' } };
     const throughShim = () => startProgram('bash', ['-c', `${shims}\nmake build`], options).done;

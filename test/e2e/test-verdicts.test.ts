@@ -5,7 +5,7 @@
 import { execFileSync } from 'node:child_process';
 import { chmodSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import type { RunObject } from '../../src/protocol/control-reports.ts';
 import { barePath } from '../fixtures/bare-machine.ts';
 import { McpSession } from '../fixtures/mcp-client.ts';
@@ -332,6 +332,8 @@ describe('a line that its node has passed', () => {
 });
 
 it('a failure that prints a withheld secret runs again here, although its node has passed the line', async () => {
+  await desk.answer('skip');
+  onTestFinished(() => desk.answer('forget'));
   const { cwd, options, prints } = project(GREEN);
   const withKey = { cwd, env: { ...options.env, MAPS_KEY: 'hush' } };
   const run = async (): Promise<unknown> =>

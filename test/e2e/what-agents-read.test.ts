@@ -114,15 +114,15 @@ const withWithheldVariables = sharedRun(async () => {
   };
 });
 
-it('only the first command that passes names the withheld variables that the project mentions', async () => {
+it('only the first command that passes names the withheld variables', async () => {
   expect((await withWithheldVariables()).passedTwice).toMatch(
-    /^meshwork: variables not sent, since they look like secrets: DB_PASSWORD; .*\n$/,
+    /^meshwork: variables not sent, since they look like secrets: API_TOKEN, DB_PASSWORD, OTHER_TOKEN; .*\n$/,
   );
 });
 
-it("a failed command names the withheld variables that its output or the project mentions, except an agent's key", async () => {
+it("a failed check names the withheld variables, except an agent's key", async () => {
   expect((await withWithheldVariables()).failed).toBe(
-    'no API_TOKEN\nmeshwork: variables not sent, since they look like secrets: API_TOKEN, DB_PASSWORD; `meshwork secrets send API_TOKEN DB_PASSWORD` sends them with this project, `--env NAME` with one command, and `secrets skip` ends this notice\n',
+    'no API_TOKEN\nmeshwork: variables not sent, since they look like secrets: API_TOKEN, DB_PASSWORD, OTHER_TOKEN; `meshwork secrets send API_TOKEN DB_PASSWORD OTHER_TOKEN` sends them with this project, `--env NAME` with one command, and `meshwork secrets send --variables --to tower` with all projects. `meshwork secrets skip --variables --to tower` ends this notice\n',
   );
 });
 

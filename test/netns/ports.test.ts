@@ -344,6 +344,7 @@ describe('ports', () => {
   });
 
   it('a command stays here if the variable with its port is named like a secret, and so is not sent', async () => {
+    await peer.node('desk').answer('skip');
     await keep('node p.mjs serve 6002').says('listens');
     const result = await peer.run(root(), 'node p.mjs ask 6002', '', {
       env: { DB_SECRET: 'postgres://localhost:6002/a' },
