@@ -30,7 +30,7 @@ import { isWorkButForDev } from './rules/classes/names.ts';
 import { TASK_TOOLS, UNREAD_VALUES } from './rules/classes/task-tools.ts';
 import { isInSettings, tasksOf, unknownTasksOf, withOnlyTask } from './rules/classes/tasks.ts';
 import { asShortLine, type Classification } from './rules/classify.ts';
-import { purposeOfAll } from './rules/purpose.ts';
+import { purposeOfAll, type Rerun } from './rules/purpose.ts';
 import { unknownTaskText } from './rules/leaving-unasked.ts';
 import type { ReasonToStay } from './rules/reasons-to-stay.ts';
 import type { Invocation } from './rules/shell/command-walk.ts';
@@ -46,8 +46,8 @@ export interface TaskFindings {
   readonly bound: { readonly call: string; readonly reason: string } | null;
   /** The first task that is not known to be a check or a build, with its tool: `make migrate`. */
   readonly unknown: string | null;
-  /** `Classification.isCheckOrBuild`, corrected by what the recipes show. */
-  readonly isCheckOrBuild: boolean;
+  /** `Classification.rerun`, corrected by what the recipes show. */
+  readonly rerun: Exclude<Rerun, 'up to its tasks'>;
   /** What shows that the line may leave. Its weakest call counts. */
   readonly evidence: Evidence;
 }
@@ -63,7 +63,7 @@ interface Surroundings {
 }
 
 export async function examineTasks(
-  classified: Pick<Classification, 'invocations' | 'isCheckOrBuildButForTasks'>,
+  classified: Pick<Classification, 'invocations' | 'rerun'>,
   around: Surroundings,
   lists: ClassLists,
 ): Promise<TaskFindings> {
@@ -74,7 +74,7 @@ export async function examineTasks(
   return {
     bound: all.find(({ bound }) => bound !== null)?.bound ?? null,
     unknown: all.find(({ unknown }) => unknown !== null)?.unknown ?? null,
-    isCheckOrBuild: classified.isCheckOrBuildButForTasks && all.every((one) => one.isCheckOrBuild),
+    rerun: [classified, ...all].some(({ rerun }) => rerun === 'may harm') ? 'may harm' : 'harmless',
     evidence: weakestOf([
       ...withHelpersOfChecks(all, classified.invocations, lists).filter(
         (_, at) => !makesConfigure(classified.invocations, at) && !isScriptName(callsOfEach, at),
@@ -172,7 +172,7 @@ async function examineCall(
   return {
     bound: isHeldHere ? { call: label(tasks), reason: asShortLine(boundReason) } : null,
     unknown: unlisted.length === 0 ? null : label(unlisted.slice(0, 1)),
-    isCheckOrBuild: boundReason === undefined && unknownTasks.length === 0,
+    rerun: boundReason === undefined && unknownTasks.length === 0 ? 'harmless' : 'may harm',
     evidence: evidenceOf(calls, lists, tasks.length === 0 ? undefined : [...named, ...unlisted]),
   };
 }

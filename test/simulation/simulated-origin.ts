@@ -255,9 +255,9 @@ export class SimulatedOrigin {
 
     const { placement } = prepare(job, open.spec);
     const mayRunHereAgain =
-      mayGetSecondTry(open.spec, placement, { isCheckOrBuild: isCheck?.(job) === true }) &&
+      mayGetSecondTry(open.spec, placement, { rerun: isCheck?.(job) ? 'harmless' : 'may harm' }) &&
       this.machine.canRunHere(placement);
-    const isLost = isLostCheck(open.spec, { isRunToCheck: true }, result);
+    const isLost = isLostCheck(open.spec, { aim: 'verdict' }, result);
     const isTrusted = this.#track.hasPassedOn(keyOf(open.spec), place.node, '');
     const ofFirstTry = result.kind === 'ended' && !isTrusted ? result.ended.outcome : null;
     const outcome = isLost ? LOST : ofFirstTry;

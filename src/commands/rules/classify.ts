@@ -7,12 +7,16 @@ import { bounded } from '../../util/index.ts';
 import { onlyChecksBuildsAndTasks } from './classes/checks-and-builds.ts';
 import { type ClassLists, isStricter, matchClass } from './classes/class-lists.ts';
 import { type Containers, containersOf } from './classes/containers.ts';
-import { classifyInvocation, workingCommandsOf } from './classes/invocation-class.ts';
+import {
+  classifyInvocation,
+  type WorkingCommand,
+  workingCommandsOf,
+} from './classes/invocation-class.ts';
 import { type CoreUse, coreUseByWords } from './core-use.ts';
 import { servesOrWatches } from './classes/servers-and-watchers.ts';
 import { isInSettings, unknownTasksOf } from './classes/tasks.ts';
 import { type LineNeeds, needsOf } from './line-needs.ts';
-import { type Purpose, purposeOfAll } from './purpose.ts';
+import { type Purpose, purposeOfAll, type Rerun } from './purpose.ts';
 import {
   type Invocation,
   type TypedCommands,
@@ -57,13 +61,7 @@ export interface Classification extends LineNeeds {
   readonly purpose: Purpose;
   /** How its words say that it uses cores; null if they don't. */
   readonly coreUse: CoreUse | null;
-  /**
-   * Every command in the line is known to be a check or a build, or is light and harmless. So
-   * running the line a second time does no damage.
-   */
-  readonly isCheckOrBuild: boolean;
-  /** The same, if its tasks turn out to be checks or builds once their makefiles are read. */
-  readonly isCheckOrBuildButForTasks: boolean;
+  readonly rerun: Rerun;
   /** It is heavy, or has a task that nothing is known of, whatever the class of its tool. */
   readonly mayBeHeavy: boolean;
   /** Null if it is not seen to run a container tool, such as docker. */
@@ -82,9 +80,6 @@ export function classify(command: Command, context: ClassContext): Classificatio
   const containers = containersOfLine(walk, context);
 
   const hasPurpose = lineClass !== 'bound' && lineClass !== 'light';
-  const isCheckOrBuildButForTasks =
-    lineClass !== 'bound' && onlyChecksBuildsAndTasks(walk, working);
-  const areTasksKnown = walk.invocations.every((one) => unknownTasksOf(one, lists).length === 0);
 
   return {
     class: lineClass,
@@ -100,11 +95,16 @@ export function classify(command: Command, context: ClassContext): Classificatio
       working.flatMap((one) => (one.class === 'light' ? [] : one.invocation)),
     ),
     purpose: hasPurpose ? purposeOfAll(working, context.writesNothing) : 'other',
-    isCheckOrBuild: isCheckOrBuildButForTasks && areTasksKnown,
-    isCheckOrBuildButForTasks,
+    rerun: lineClass === 'bound' ? 'may harm' : rerunOf(walk, working, lists),
     mayBeHeavy: mayWalkBeHeavy(walk, lineClass, lists),
     containers,
   };
+}
+
+function rerunOf(walk: Walk, working: readonly WorkingCommand[], lists: ClassLists): Rerun {
+  if (!onlyChecksBuildsAndTasks(walk, working)) return 'may harm';
+  const areTasksKnown = walk.invocations.every((one) => unknownTasksOf(one, lists).length === 0);
+  return areTasksKnown ? 'harmless' : 'up to its tasks';
 }
 
 const TOO_MANY_COMMANDS = 'it runs too many commands for meshwork to check them all';

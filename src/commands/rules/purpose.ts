@@ -27,6 +27,23 @@ export type Purpose =
   /** Nothing is known. */
   | 'other';
 
+/** What a line is run for. Unlike its `Purpose`, this counts products that are no machine code. */
+export type Aim = 'verdict' | 'products' | 'unknown';
+
+/** What a second run of a line would do. */
+export type Rerun =
+  /** Each of its commands is known to be a check or a build, or is light and does no damage. */
+  | 'harmless'
+  /** The same, if its tasks turn out to be checks or builds once their makefiles are read. */
+  | 'up to its tasks'
+  | 'may harm';
+
+/** The rules of tries and verdicts treat a line by these. What is absent is not known. */
+export interface LineNature {
+  readonly aim?: Aim;
+  readonly rerun?: Rerun;
+}
+
 /** A command that `tests` compiles nothing, and may start the programs that it finds. */
 export type ProgramUse = 'compiles' | 'tests';
 
@@ -98,9 +115,10 @@ const runsBuildScript = ({ invocations }: Pick<Line, 'invocations'>): boolean =>
 export const onlyChecks = (line: Line): boolean =>
   line.purpose === 'check' && !runsBuildScript(line);
 
-/** Whether a line is run for what it builds, be that machine code or not. */
-export const isRunToBuild = (line: Line): boolean =>
-  line.purpose === 'build' || (line.purpose === 'other' && runsBuildScript(line));
+export function aimOf(line: Line): Aim {
+  if (line.purpose === 'check') return 'verdict';
+  return line.purpose === 'build' || runsBuildScript(line) ? 'products' : 'unknown';
+}
 
 const USES_FRONT_END = new RegExp(
   String.raw`\.env|dotenv|direnv|env-cmd|np[mx]|\b(?:${ANY_MANAGER}|vite)\b`,

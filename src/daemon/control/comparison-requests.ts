@@ -18,7 +18,7 @@ export function comparisonTermsOf(prepared: PreparedJob): ApiResults['comparison
   return {
     refusal: refusalOf(prepared),
     why_local: reason?.text ?? byClass,
-    is_build: prepared.isRunToBuild === true,
+    is_build: prepared.aim === 'products',
     may_meet: prepared.forComparison?.mayMeet !== false,
     programs: [...new Set(prepared.forComparison?.programs)].slice(0, PROGRAMS_MAX),
   };

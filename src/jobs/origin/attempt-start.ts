@@ -157,7 +157,7 @@ function watchPorts(
   if (node === shared.self()) return;
 
   // The ports of a check or build are its own affair, and the same command may need them here.
-  const wasSentAway = isAutomatic(active.spec) && active.prepared?.isCheckOrBuild === true;
+  const wasSentAway = isAutomatic(active.spec) && active.prepared?.rerun === 'harmless';
   const mayPublish = active.prepared?.containers?.mayPublish || shared.followed.of(job);
   const containers = mayPublish && !wasSentAway ? containerSearchOf(shared, active, node) : null;
   shared.ports.origin.watch({

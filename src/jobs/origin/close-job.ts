@@ -66,7 +66,7 @@ function isFirstComparedBuild(
 ): boolean {
   const { spec, prepared } = active;
   if (!spec.compared || result.kind !== 'ended') return false;
-  const builds = prepared === null || prepared.isRunToBuild === true || prepared.compiles === true;
+  const builds = prepared === null || prepared.aim === 'products' || prepared.compiles === true;
   return builds && !track.hasPassedOn(trackedOf(active), result.place.node, prepared?.lockfiles);
 }
 

@@ -143,7 +143,7 @@ function reasonToTrust(
     );
     return newVariables.every((name) => harmlessVariables.includes(name)) ? 'part' : null;
   }
-  return prepared.isRunToCheck && track.trustsWithoutPass(tracked, node) ? 'setting' : null;
+  return prepared.aim === 'verdict' && track.trustsWithoutPass(tracked, node) ? 'setting' : null;
 }
 
 /** Whether an earlier command may have built only there, so that a check here meets an older program. */
@@ -169,11 +169,11 @@ export async function noteCountedFailure(
   if (readsStateOn(node, prepared?.states)) return false;
 
   const isRepeated =
-    prepared?.isRunToCheck === true &&
+    prepared?.aim === 'verdict' &&
     !isItemOfBatch(spec) &&
     mayRunHereAgain(shared, active, node) &&
     !mayNeedBuildThere(active, node);
-  const isLoneCheck = prepared?.isCheckOrBuild === true && spec.batch === undefined;
+  const isLoneCheck = prepared?.rerun === 'harmless' && spec.batch === undefined;
   const wasChosen = leavesOnlyIfWorthIt(spec) || (isLoneCheck && isAutomatic(spec));
   if (!isRepeated && !(wasChosen && ended.outcome.kind === 'exited')) return false;
 

@@ -119,7 +119,7 @@ const coverageBeside = (left: States, noted: readonly LeftState[]): LeftState[] 
 
 /** Only checks, readers of a state and lines that change nothing are taken to leave a build alone. */
 const mayRemoveBuilds = ({ spec, prepared }: ActiveJob): boolean =>
-  prepared?.isRunToCheck !== true &&
+  prepared?.aim !== 'verdict' &&
   prepared?.states?.some(({ reads }) => reads.length > 0) !== true &&
   !mayAdviseHome(spec.command);
 

@@ -203,7 +203,7 @@ function reportNodeAwayOrBack(
   const detail = away === null ? backText(name) : awayText(away);
   const active = jobs.get(job);
   const runsInSilence = state === 'running' && away !== null && away.restarting !== true;
-  const mayHaveWork = runsInSilence && active?.prepared?.isCheckOrBuild !== true;
+  const mayHaveWork = runsInSilence && active?.prepared?.rerun !== 'harmless';
   const event = { kind: 'state', state, node: name, detail, away } as const;
   active?.client?.onEvent(mayHaveWork ? { ...event, awaits_ctrl_c: true } : event);
 }

@@ -23,6 +23,7 @@ import {
 } from '../../commands/rules/environment/variable-notices.ts';
 import type { SecretDecision } from '../../commands/rules/secrets/secret-files.ts';
 import type { UndecidedSecret } from '../../commands/rules/secrets/undecided-secrets.ts';
+import type { Rerun } from '../../commands/rules/purpose.ts';
 import type { AttemptSpec, ClientEnvironment, JobSpec } from '../../protocol/jobs/job-spec.ts';
 import type { LoginReport } from '../../protocol/jobs/jobs.ts';
 import {
@@ -72,7 +73,7 @@ interface SubmittedJob {
   /** What the submitter's shell calls the job's directory. */
   readonly shownCwd?: string | null;
   readonly prepared?: {
-    readonly isCheckOrBuild?: boolean;
+    readonly rerun?: Rerun;
     readonly mustLeave?: boolean;
   } | null;
 }
@@ -361,9 +362,9 @@ export class EnvironmentFilter {
         const { notices, aboutSecrets, aboutSkipped, onFailure } = told;
         const due = this.#recurringNotices.takeDue(job, spec, root, notices, nowMs());
         // A linter goes without the secrets unasked, and is not told so each time.
-        const { isCheckOrBuild = false, mustLeave = false } = submitted.prepared ?? {};
+        const { rerun, mustLeave = false } = submitted.prepared ?? {};
         const mayMissSecrets =
-          (isCheckOrBuild && mustLeave) || (hasFailed && filtered.secrets.some(mentions.has));
+          (rerun === 'harmless' && mustLeave) || (hasFailed && filtered.secrets.some(mentions.has));
 
         const isShown = (notice: string): boolean =>
           notice === aboutSecrets ? mayMissSecrets : hasFailed || notice === aboutSkipped;

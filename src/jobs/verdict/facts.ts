@@ -1,5 +1,6 @@
 import type { Doubt, DoubtedJob } from '../../commands/rules/doubts.ts';
 import type { LineChecks } from '../../commands/rules/line-checks.ts';
+import type { LineNature } from '../../commands/rules/purpose.ts';
 import type { JobSpec } from '../../protocol/jobs/job-spec.ts';
 import type { Outcome } from '../../protocol/jobs/jobs.ts';
 import type { FailedTry } from '../../protocol/jobs/journal-entries.ts';
@@ -10,10 +11,7 @@ import type { SignsOfLack } from '../rules/tries/signs-of-lack.ts';
 import type { TrustReason } from '../rules/tries/try-texts.ts';
 import type { Run } from './compare-runs.ts';
 
-export interface ExaminedLine {
-  readonly isCheckOrBuild?: boolean;
-  readonly isRunToCheck?: boolean;
-  readonly isRunToBuild?: boolean;
+export interface ExaminedLine extends LineNature {
   readonly checks?: LineChecks | undefined;
   readonly lockfiles?: string | undefined;
   readonly placement?: { readonly mustLeave?: unknown };

@@ -13,7 +13,7 @@ export const isPass = ({ outcome }: AttemptEnd): boolean => outcome !== null && 
 export function mayCountSkips(line: ExaminedLine | null): boolean {
   if (line?.checks === undefined) return false;
   const { testRun } = line.checks;
-  return testRun === undefined ? line.isRunToCheck === true : testRun.picksByName !== true;
+  return testRun === undefined ? line.aim === 'verdict' : testRun.picksByName !== true;
 }
 
 /** Null if the output has no count, or none that can be compared with that of another run. */

@@ -101,7 +101,7 @@ function failsHereToo(
   if (failed.outcome.may_lack === true || countsNextTime)
     return onlyRerunCounts(failed, ...ofSigns);
 
-  const wasAvoidable = line.isRunToCheck === true && failed.outcome.mishap === undefined;
+  const wasAvoidable = line.aim === 'verdict' && failed.outcome.mishap === undefined;
   const lessons: Lesson[] = wasAvoidable ? [{ kind: 'confirming try' }] : [];
   if (mayAwaitOwnModule === true) return onlyRerunCounts(failed, ...lessons);
 

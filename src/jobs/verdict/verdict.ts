@@ -127,9 +127,9 @@ function whatOnlyTryTeaches(end: AttemptEnd, findings: Findings, track: TrackVie
   }
 
   // A build that has changed nothing may have had nothing to do, and then proves nothing.
-  const mayHaveDoneNothing = line.isRunToBuild === true && changes != null && isUnchanged(changes);
+  const mayHaveDoneNothing = line.aim === 'products' && changes != null && isUnchanged(changes);
   // A pass here adds no entry. It counts in any case, since makefiles are not read for `--local`.
-  const isProof = end.isHere || (line.isCheckOrBuild === true && !mayHaveDoneNothing);
+  const isProof = end.isHere || (line.rerun === 'harmless' && !mayHaveDoneNothing);
   const pass: Lesson = { kind: 'pass', node, lockfiles: line.lockfiles ?? '', variables };
   return { lessons: isProof && end.spec.group === undefined ? [pass] : [], notices: [] };
 }
@@ -205,7 +205,7 @@ function doubtForSecondTry(
 
   return bindingDoubts(round, true).find((doubt) => {
     if (!isOwnHeldChange(doubt)) return exitCode === 0;
-    const hasBuilt = line.isRunToBuild === true && exitCode === 0;
+    const hasBuilt = line.aim === 'products' && exitCode === 0;
     // A formatter may fail just because it has changed a file.
     const hasExitedUnasked = leavesOnlyIfWorthIt(spec) && exitCode !== null;
     return (hasBuilt || hasExitedUnasked) && hasDelivered !== true;

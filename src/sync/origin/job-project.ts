@@ -13,7 +13,7 @@ import type { Caller, CoverageTool } from '../../commands/index.ts';
 import type { Classification } from '../../commands/rules/classify.ts';
 import type { TypedCommands } from '../../commands/rules/shell/command-walk.ts';
 import {
-  isRunToBuild,
+  aimOf,
   isToolchain,
   type ProgramUse,
   wordsWithoutTask,
@@ -189,7 +189,7 @@ export function jobPurposeOf(
 ): JobPurpose | undefined {
   if (command.purpose !== 'other') return command.purpose;
   const isHeavy = command.class === 'heavy' || command.invocations.some(isToolchain);
-  return isHeavy || isRunToBuild(command) ? 'build' : undefined;
+  return isHeavy || aimOf(command) === 'products' ? 'build' : undefined;
 }
 
 /**

@@ -2,7 +2,7 @@
 // finds nothing there, and may well pass. So one that has to leave is refused.
 import { join } from 'node:path';
 import { onlyAsksAboutMachine } from '../../commands/rules/machine-questions.ts';
-import { isRunToBuild } from '../../commands/rules/purpose.ts';
+import { aimOf } from '../../commands/rules/purpose.ts';
 import type { ReasonToStay } from '../../commands/rules/reasons-to-stay.ts';
 import { realPathOrNull, userNamesIn } from '../../platform/files/user-files.ts';
 import { escapeControls, quoteWord } from '../../util/index.ts';
@@ -41,7 +41,7 @@ function isScriptOrTest({ spec, classified }: Submission): boolean {
   if (spec.shell === true || spec.serves !== undefined) return false;
   if (classified.class === 'bound' || classified.class === 'light') return false;
   if (classified.purpose === 'check') return classified.programUse !== undefined;
-  return !isRunToBuild(classified) && !onlyAsksAboutMachine(spec.command);
+  return aimOf(classified) !== 'products' && !onlyAsksAboutMachine(spec.command);
 }
 
 async function holdsUsersFiles(folder: string): Promise<boolean> {

@@ -6,7 +6,7 @@ import type { Caller, CargoTest } from '../../commands/index.ts';
 import type { Classification } from '../../commands/rules/classify.ts';
 import { isLive } from '../../commands/rules/lasting-jobs.ts';
 import type { PlacementRequest } from '../../commands/rules/placement-request.ts';
-import { isRunToBuild, type ProgramMaking } from '../../commands/rules/purpose.ts';
+import { aimOf, type ProgramMaking } from '../../commands/rules/purpose.ts';
 import { userFiles } from '../../platform/files/user-files.ts';
 import { isItemOfBatch, type JobSpec, type SyncSpec } from '../../protocol/jobs/job-spec.ts';
 import { homesOf } from '../../protocol/mesh/hello.ts';
@@ -70,7 +70,7 @@ export async function describeUnscanned(
   const live = isLive(spec, classified);
   const asksForPlace = isPlacedByUser || spec.requires.os === 'any';
   const wantsAllBack = sync.returns && !sync.clean && sync.outputs.length === 0;
-  const isForBuild = isRunToBuild(classified) && wantsAllBack;
+  const isForBuild = aimOf(classified) === 'products' && wantsAllBack;
   return {
     project,
     folder: await folderBelow(project, spec.cwd),
@@ -119,7 +119,8 @@ function whichProgramsAreLost({
   const { purpose, programMaking, containers } = classified;
   const isWork =
     classified.class !== 'bound' && classified.class !== 'light' && containers === null;
-  if (!isWork || (programMaking === 'by-products' && !isRunToBuild(classified))) return undefined;
+  if (!isWork || (programMaking === 'by-products' && aimOf(classified) !== 'products'))
+    return undefined;
 
   if (isPlacedByUser)
     return isLoneNamedJob(spec) && classified.endsInCheck !== true ? 'rebuilt' : undefined;

@@ -109,7 +109,11 @@ async function judged(line: string, heavy: readonly string[] = []) {
   const findings = await examineTasks(classified, around, lists.value);
   const whyStays = (kind: 'bash' | 'any') =>
     whyTaskStays(findings, { target: { kind } })?.text ?? null;
-  return { unasked: whyStays('bash'), byRun: whyStays('any'), mayRepeat: findings.isCheckOrBuild };
+  return {
+    unasked: whyStays('bash'),
+    byRun: whyStays('any'),
+    mayRepeat: findings.rerun === 'harmless',
+  };
 }
 
 describe('tasks', () => {

@@ -24,6 +24,7 @@ import {
 import type { ReasonToStay } from '../../../commands/rules/reasons-to-stay.ts';
 import { runnableCallsOf } from '../../../commands/rules/runnable-calls.ts';
 import type { WorkForm } from '../../../commands/rules/work-form.ts';
+import type { Rerun } from '../../../commands/rules/purpose.ts';
 import type { ThisNode } from '../../../mesh/index.ts';
 import { NO_ACCESS, whenThere } from '../../../platform/files/if-there.ts';
 import type { LocalDirectories } from '../../../platform/machine/directory-proofs.ts';
@@ -132,8 +133,8 @@ export interface ExaminedCommand extends FollowedCommand {
   readonly states: readonly StateNeed[];
   /** Null if meshwork does not choose among nodes for the job. */
   readonly tasks: TaskFindings | null;
-  /** It is a check or a build that may get a second try. */
-  readonly mayRunTwice: boolean;
+  /** Only a line whose rerun is harmless may get a second try. */
+  readonly rerun: Rerun;
   readonly lackOfEvidence: ReasonToStay | null;
   /** Undefined for a group, and if neither a second try nor evidence depends on its exit code. */
   readonly checks: LineChecks | undefined;
@@ -184,7 +185,7 @@ export async function examineCommand(
     states:
       statesElsewhere ?? (await stateNeedsOf({ ...caller, files: read.classified.files }, [])),
     tasks,
-    mayRunTwice: (tasks ?? read.classified).isCheckOrBuild && !runsOnce,
+    rerun: runsOnce ? 'may harm' : (tasks ?? read.classified).rerun,
     lackOfEvidence: evidence ? await lackOfEvidence(command, evidence, checks, context) : null,
     checks,
     workForm: tellsWhetherItPasses(command, checks) ? workFormIn(command) : undefined,
@@ -312,7 +313,7 @@ async function checksOf(
   evidence: Evidence | undefined,
 ): Promise<LineChecks | undefined> {
   // A run with `--local` is judged like any other, although its makefiles are not read.
-  const mayBeCheck = classified.isCheckOrBuildButForTasks && spec.group === undefined;
+  const mayBeCheck = classified.rerun !== 'may harm' && spec.group === undefined;
   if (!mayBeCheck) return mayBeEarned(evidence) ? lineChecksOf(spec.command) : undefined;
 
   // Each item of `map` has to pass for itself. A single call of an MCP tool has a batch id, too.

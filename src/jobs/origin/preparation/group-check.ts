@@ -26,7 +26,7 @@ export async function checkItemsAreAlike(
     const classified = await classifyIn(group, command);
     const tasks = group.tasks && (await examineTasks(classified, caller, projectLists));
     if (!(await isLikeGroup({ classified, tasks }, group, project))) throw notAlike();
-    return (tasks ?? classified).isCheckOrBuild ? [lineChecksOf(command).command] : [];
+    return (tasks ?? classified).rerun === 'harmless' ? [lineChecksOf(command).command] : [];
   };
   return (await Promise.all((spec.group?.commands ?? []).map(checkItem))).flat();
 }

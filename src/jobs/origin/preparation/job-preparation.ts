@@ -14,7 +14,7 @@ import type { Classification } from '../../../commands/rules/classify.ts';
 import { isSlotless } from '../../../commands/rules/lasting-jobs.ts';
 import { onlyAsksAboutMachine } from '../../../commands/rules/machine-questions.ts';
 import type { PlacementRequest } from '../../../commands/rules/placement-request.ts';
-import { isRunToBuild } from '../../../commands/rules/purpose.ts';
+import { aimOf, type LineNature } from '../../../commands/rules/purpose.ts';
 import {
   effectsOf,
   firstReason,
@@ -57,15 +57,12 @@ import { readsStateOn, termsWithStates } from './state-needs.ts';
 import { toolNeedsOf } from './tool-needs.ts';
 import { canStay } from './variable-needs.ts';
 
-export interface PreparedJob extends Submission {
+export interface PreparedJob extends Submission, LineNature {
   /** Notices for the user that apply wherever the job runs. */
   readonly notices?: readonly string[];
   readonly silentPorts?: readonly NamedPort[] | undefined;
-  readonly isCheckOrBuild?: boolean;
   /** It could not stay here for its variables. */
   readonly mustLeave?: boolean;
-  readonly isRunToBuild?: boolean;
-  readonly isRunToCheck?: boolean;
   readonly compiles?: boolean;
   /** Its project has builds, or sources that are compiled. */
   readonly isInCompiledProject?: boolean;
@@ -154,10 +151,9 @@ export async function prepareJob(
     ...(mayStartInHome(findings) && { mayStartInHome: true }),
     placement: withEnvironments(placement, environments, command, context),
     ...sentContext,
-    isCheckOrBuild: command.mayRunTwice,
+    aim: aimOf(command.classified),
+    rerun: command.rerun,
     mustLeave: !canStay(command),
-    isRunToBuild: isRunToBuild(command.classified),
-    isRunToCheck: command.classified.purpose === 'check',
     compiles: isCheckThatCompiles(command),
     isInCompiledProject: context.projects.scannedFor(job)?.survey.compiles === true,
     isRepeat: asRepeat !== null,
@@ -180,7 +176,7 @@ const comparisonFactsOf = (
   locks: readonly string[],
 ): NonNullable<PreparedJob['forComparison']> => ({
   mayMeet: mayMeetAcrossNodes(locks, command, project),
-  hasKnownChecks: command.classified.isCheckOrBuildButForTasks,
+  hasKnownChecks: command.classified.rerun !== 'may harm',
   programs: command.caller.calls.flatMap(({ invocation: { onPath, name } }) =>
     onPath ? name : [],
   ),
@@ -199,10 +195,10 @@ async function whyRepeatStays(
   placement: PlacementRequest,
   { triesByHand, origin, ownLoad }: PreparationContext,
 ): Promise<ReasonToStay | null> {
-  const { spec, routing, checks, states, mayRunTwice: isCheckOrBuild } = command;
+  const { spec, routing, checks, states } = command;
   const mayLeave = routing.isFreeToChoose && placement.reasonToStay === undefined;
   if (!mayLeave || isItemOfBatch(spec)) return null;
-  if (!mayGetSecondTry(spec, placement, { isCheckOrBuild })) return null;
+  if (!mayGetSecondTry(spec, placement, command)) return null;
 
   const mayReplace = (node: NodeId): boolean =>
     !readsStateOn(node, states) && origin.canRunHere(placement) && ownLoad().slots_free > 0;
@@ -287,15 +283,14 @@ async function leftOutNodes(
   checksOfGroup: readonly Command[],
   context: PreparationContext,
 ): Promise<Refusals> {
-  const { spec, routing, mayRunTwice: isCheckOrBuild, checks } = command;
+  const { spec, routing, checks } = command;
   const { track, origin } = context;
   if (!routing.isFreeToChoose || placement.reasonToStay !== undefined) return new Map();
 
   if (spec.group !== undefined)
     return nodesUnfitForGroup(command, checksOfGroup, lockfiles, context);
 
-  const mayRunHere =
-    mayGetSecondTry(spec, placement, { isCheckOrBuild }) && origin.canRunHere(placement);
+  const mayRunHere = mayGetSecondTry(spec, placement, command) && origin.canRunHere(placement);
   const unfit = mayRunHere && checks ? track.nodesUnfitForFirstTry(checks) : [];
   const withFullDisk = nodesWithFullDisk(origin.candidates());
   const failedWrongly = await track.leftOutNodes(trackedSpecOf(spec, checks), withFullDisk);

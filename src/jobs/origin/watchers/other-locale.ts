@@ -27,7 +27,7 @@ export async function withDoubtOfLocale(
 ): Promise<ReturnResult> {
   const { job, spec, attempt, prepared } = active;
   const [locale] = attempt?.sent?.missingLocales ?? [];
-  const mayDiffer = prepared?.isRunToBuild === true && returned.hasChangedTracked === true;
+  const mayDiffer = prepared?.aim === 'products' && returned.hasChangedTracked === true;
   if (attempt === null || locale === undefined || !mayDiffer || !automatic) return returned;
 
   const root = shared.projects.projectOf(job)?.root;

@@ -17,6 +17,7 @@
 // T3 The second try runs here and nowhere else, so there is no third.
 import { type LineChecks, SIGPIPE_CODE } from '../../../commands/rules/line-checks.ts';
 import type { PlacementRequest } from '../../../commands/rules/placement-request.ts';
+import type { LineNature } from '../../../commands/rules/purpose.ts';
 import {
   isItemOfBatch,
   type JobSpec,
@@ -45,10 +46,10 @@ const ENDING_SIGNALS: readonly string[] = ['SIGHUP', 'SIGINT', 'SIGPIPE', 'SIGQU
 export function mayGetSecondTry(
   { sync, group }: Pick<JobSpec, 'sync' | 'group'>,
   placement: PlacementRequest,
-  { isCheckOrBuild = false }: { readonly isCheckOrBuild?: boolean },
+  { rerun }: LineNature,
 ): boolean {
   // A group goes only to nodes that have passed all of its items.
-  if (!isCheckOrBuild || !isAutomatic(placement) || group !== undefined) return false;
+  if (rerun !== 'harmless' || !isAutomatic(placement) || group !== undefined) return false;
 
   // Here the command would see ignored files despite `--clean`, and would change the project
   // despite `--no-return`.
@@ -112,10 +113,10 @@ export const LOST: Outcome = { kind: 'cancelled', code: null, signal: null };
  */
 export function isLostCheck(
   spec: Pick<JobSpec, 'target' | 'durable'>,
-  { isRunToCheck = false }: { readonly isRunToCheck?: boolean },
+  { aim }: LineNature,
   result: JobResult,
 ): boolean {
-  if (!isRunToCheck || !leavesOnlyIfWorthIt(spec) || runsInBackground(spec)) return false;
+  if (aim !== 'verdict' || !leavesOnlyIfWorthIt(spec) || runsInBackground(spec)) return false;
   if (result.kind !== 'ended') return result.kind === 'unknown';
   return ['cancelled', 'unknown'].includes(result.ended.outcome.kind);
 }
@@ -127,12 +128,9 @@ export function isLostCheck(
  */
 export function isSingleCheck(
   submitted: Pick<JobSpec, 'batch' | 'sole' | 'durable' | 'retries'>,
-  prepared: {
-    readonly isRunToCheck?: boolean;
-    readonly placement: Pick<PlacementRequest, 'locks'>;
-  },
+  prepared: LineNature & { readonly placement: Pick<PlacementRequest, 'locks'> },
 ): boolean {
-  if (prepared.isRunToCheck !== true || isItemOfBatch(submitted)) return false;
+  if (prepared.aim !== 'verdict' || isItemOfBatch(submitted)) return false;
   const hasLock = (prepared.placement.locks?.length ?? 0) > 0;
   return !hasLock && !runsInBackground(submitted) && submitted.retries === 0;
 }

@@ -48,7 +48,7 @@ describe('checks and builds', () => {
     'npm run ts',
     'pnpm -r test',
   ])('`%s` is known to be a check or a build', (line) => {
-    expect(classified(line).isCheckOrBuild).toBe(true);
+    expect(classified(line).rerun).toBe('harmless');
   });
 
   it.each([
@@ -83,6 +83,6 @@ describe('checks and builds', () => {
     'npm run ci',
     'npm run check',
   ])('`%s` is not known to be only a check or a build', (line) => {
-    expect(classified(line).isCheckOrBuild).toBe(false);
+    expect(classified(line).rerun).not.toBe('harmless');
   });
 });

@@ -48,7 +48,7 @@ test.each([
   'uv run bash scripts/lint.sh',
   'just shellcheck',
 ])('`%s` says check or build, so it is heavy and may run twice', (line) => {
-  expect(classified(line)).toMatchObject({ class: 'heavy', isCheckOrBuild: true });
+  expect(classified(line)).toMatchObject({ class: 'heavy', rerun: 'harmless' });
 });
 
 test.each([
@@ -84,7 +84,10 @@ test.each([
   'scripts/sync',
   './reset',
 ])('nothing is known of `%s`, so it never runs twice', (line) => {
-  expect(classified(line)).toMatchObject({ class: 'other', isCheckOrBuild: false });
+  expect(classified(line)).toMatchObject({
+    class: 'other',
+    rerun: expect.not.stringMatching('harmless'),
+  });
 });
 
 test.each(['npm run docs', 'npm run clean', 'npm run test-server'])(
@@ -95,7 +98,7 @@ test.each(['npm run docs', 'npm run clean', 'npm run test-server'])(
 );
 
 test('a target of CMake that says `run` anywhere is no known build', () => {
-  expect(classified('cmake --build build --target app_run').isCheckOrBuild).toBe(false);
+  expect(classified('cmake --build build --target app_run').rerun).not.toBe('harmless');
 });
 
 test.each(['test -f a', '/usr/bin/test -f a', '.venv/bin/pip list'])('`%s` is light', (line) => {

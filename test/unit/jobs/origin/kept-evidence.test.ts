@@ -309,7 +309,7 @@ describe.each(['pnpm test:nested', 'pnpm test:generated'])(
     });
 
     it('may get a second try', async () => {
-      expect((await newNode().examine(line)).mayRunTwice).toBe(true);
+      expect((await newNode().examine(line)).rerun).toBe('harmless');
     });
   },
 );

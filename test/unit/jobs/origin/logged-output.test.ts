@@ -16,11 +16,11 @@ const endedWith = (code: number) =>
     stderr_bytes: 0,
   }) as JobEnded;
 
-const jobOf = ({ at = 'first', isRunToCheck = true } = {}) =>
+const jobOf = ({ at = 'first', aim = 'verdict' } = {}) =>
   ({
     spec: { terminal: null },
     attempt: { firstTry: at === 'first' ? {} : undefined },
-    prepared: { isRunToCheck, checks: { codes: 'shown', count: 1 } },
+    prepared: { aim, checks: { codes: 'shown', count: 1 } },
   }) as ActiveJob;
 
 function readBy(readLog: SharedState['readLog']) {
@@ -32,7 +32,7 @@ it.each([
   { what: 'a first try that has passed', job: jobOf(), code: 0, isRead: true },
   { what: 'a failure', job: jobOf(), code: 1, isRead: false },
   { what: 'an only try', job: jobOf({ at: 'only' }), code: 0, isRead: false },
-  { what: 'a build', job: jobOf({ isRunToCheck: false }), code: 0, isRead: false },
+  { what: 'a build', job: jobOf({ aim: 'products' }), code: 0, isRead: false },
 ])('the log of $what is read: $isRead', ({ job, code, isRead }) => {
   expect(isJudgedByLog(job, endedWith(code))).toBe(isRead);
 });

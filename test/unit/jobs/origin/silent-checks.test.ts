@@ -33,8 +33,8 @@ async function runningCheck(scene: Scene) {
       prepare: async (job) => ({
         ...submissionOf(1),
         job,
-        isCheckOrBuild: true,
-        isRunToCheck: true,
+        rerun: 'harmless',
+        aim: 'verdict',
         isInCompiledProject: true,
         compiles,
         placement,

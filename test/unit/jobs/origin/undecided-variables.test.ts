@@ -111,7 +111,7 @@ function projectWith(setting: Setting) {
     job: `job${++jobs}` as JobId,
     spec: lineSpec(line, { cwd: root, ...spec }),
     environment,
-    prepared: { isCheckOrBuild: true, mustLeave: true },
+    prepared: { rerun: 'harmless' as const, mustLeave: true },
   });
   return {
     root,
@@ -376,7 +376,7 @@ describe('what a node is sent', () => {
 
   it('only the first linter on a node without an answer is told so', async () => {
     const project = projectWith({});
-    const linter = { isCheckOrBuild: true, mustLeave: false };
+    const linter = { rerun: 'harmless', mustLeave: false } as const;
     expect(await project.noticesOnNamedNode(linter)).toHaveLength(1);
     expect(await project.noticesOnNamedNode(linter)).toEqual([]);
   });

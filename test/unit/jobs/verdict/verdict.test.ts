@@ -24,8 +24,8 @@ import { lineSpec } from '../../../fixtures/plain-spec.ts';
 type Case = Partial<AttemptEnd & Findings>;
 
 const TOWER = 'tower' as NodeId;
-const CHECK = { isCheckOrBuild: true, isRunToCheck: true, checks: {} as LineChecks };
-const BUILD = { isCheckOrBuild: true, isRunToBuild: true };
+const CHECK = { rerun: 'harmless', aim: 'verdict', checks: {} as LineChecks } as const;
+const BUILD = { rerun: 'harmless', aim: 'products' } as const;
 const UNASKED = lineSpec('make', { target: { kind: 'bash' } as AttemptEnd['spec']['target'] });
 
 const exit = (code: number) => ({ exitCode: code, outcome: { kind: 'exited', code } }) as const;

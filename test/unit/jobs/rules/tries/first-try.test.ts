@@ -1,4 +1,5 @@
 import { expect, it } from 'vitest';
+import type { Aim, Rerun } from '../../../../../src/commands/rules/purpose.ts';
 import { REQUIRES_NOTHING } from '../../../../../src/client/job-spec.ts';
 import {
   type PlacementRequest,
@@ -33,12 +34,12 @@ it.each<{
   job: string;
   spec?: Partial<JobSpec>;
   placement?: Partial<PlacementRequest>;
-  isCheckOrBuild?: boolean;
+  rerun?: Rerun;
   may: boolean;
 }>([
   { job: 'a check of `run`', may: true },
   { job: 'a check of a shim', placement: { target: { kind: 'bash' } }, may: true },
-  { job: 'an unknown command', isCheckOrBuild: false, may: false },
+  { job: 'an unknown command', rerun: 'may harm', may: false },
   {
     job: 'a check on a named node',
     placement: { target: { kind: 'node', node: 'a' } },
@@ -63,22 +64,22 @@ it.each<{
     },
     may: true,
   },
-])('$job may get a second try: $may', ({ spec, placement, isCheckOrBuild = true, may }) => {
+])('$job may get a second try: $may', ({ spec, placement, rerun = 'harmless', may }) => {
   expect(
-    mayGetSecondTry({ sync: SHIPPED, ...spec }, { ...PLACEMENT, ...placement }, { isCheckOrBuild }),
+    mayGetSecondTry({ sync: SHIPPED, ...spec }, { ...PLACEMENT, ...placement }, { rerun }),
   ).toBe(may);
 });
 
-it.each<{ job: string; spec?: Partial<JobSpec>; isRunToCheck?: boolean; is: boolean }>([
+it.each<{ job: string; spec?: Partial<JobSpec>; aim?: Aim; is: boolean }>([
   { job: 'a check that left unasked', is: true },
-  { job: 'a build', isRunToCheck: false, is: false },
+  { job: 'a build', aim: 'products', is: false },
   { job: 'a check in the background', spec: { durable: true }, is: false },
   { job: 'a check that `run` has sent', spec: { target: { kind: 'any' } }, is: false },
   { job: 'a check on a named node', spec: { target: { kind: 'node', node: 'tower' } }, is: false },
-])('$job whose outcome is unknown is a lost check: $is', ({ spec, isRunToCheck = true, is }) => {
+])('$job whose outcome is unknown is a lost check: $is', ({ spec, aim = 'verdict', is }) => {
   const unasked = { target: { kind: 'bash' }, durable: false } as const;
   const unknown = { kind: 'unknown' } as JobResult;
-  expect(isLostCheck({ ...unasked, ...spec }, { isRunToCheck }, unknown)).toBe(is);
+  expect(isLostCheck({ ...unasked, ...spec }, { aim }, unknown)).toBe(is);
 });
 
 const FAILED: EndedTry = {
