@@ -11,7 +11,7 @@ import type { Verdict } from '../verdict/facts.ts';
 import { type ActiveJob, dropAttempt, hadPipedInput, trackedOf } from './active-job.ts';
 import { type EndedResult, itemOf } from './groups.ts';
 import { outcomeOfTry } from './job-tries.ts';
-import { judge, learn } from './job-verdict.ts';
+import { judgeExit, learn } from './job-verdict.ts';
 import { placeEntryOf } from './journal/entry-conversion.ts';
 import { takeLateResultNotices } from './late-ends.ts';
 import { learnStates } from './left-states.ts';
@@ -28,7 +28,7 @@ export function closeJob(
   active: ActiveJob,
   draft: JobRecord,
   result: JobResult,
-  verdict = judge(shared, active, result.kind === 'ended' ? result : null, {
+  verdict = judgeExit(shared, active, result.kind === 'ended' ? result : null, {
     changes: draft.changes,
     isLast: true,
   }),

@@ -5,44 +5,65 @@ import { sharePlatform } from '../../protocol/mesh/facts.ts';
 import { NONE_OMITTED } from '../../protocol/sync/changes.ts';
 import type { ReturnResult } from '../../sync/index.ts';
 import { unreachable } from '../../util/index.ts';
-import type { AttemptEnd, Findings, Lesson, Verdict } from '../verdict/facts.ts';
-import { verdictOf } from '../verdict/verdict.ts';
+import type { AttemptEnd, Findings, Lesson, TrackView, Verdict } from '../verdict/facts.ts';
+import { verdictAfterLastRound, verdictAtExit } from '../verdict/verdict.ts';
 import { type ActiveJob, trackedOf } from './active-job.ts';
 import { recordOfActive } from './client-answers.ts';
 import { limitsOfTry, mayRunHereAgain, outcomeOfTry, type PastTry } from './job-tries.ts';
 import type { SharedState } from './shared-state.ts';
 
 interface Known extends Pick<Findings, 'changes' | 'isRepeatedHere'> {
-  readonly returned?: ReturnResult;
   /** The job is about to be closed, so no second try can follow. */
   readonly isLast?: true;
 }
 
 /** @param past null if no attempt is known to have ended */
-export function judge(
+export function judgeExit(
   shared: SharedState,
   active: ActiveJob,
   past: PastTry | null,
-  { returned, isLast, ...known }: Known = {},
+  known: Known = {},
 ): Verdict {
+  const { end, findings, track } = factsOfEnd(shared, active, past, known);
+  return verdictAtExit(end, findings, track);
+}
+
+export function judgeAfterLastRound(
+  shared: SharedState,
+  active: ActiveJob,
+  past: PastTry,
+  round: ReturnResult,
+  known: Known = {},
+): Verdict {
+  const { end, findings, track } = factsOfEnd(shared, active, past, known);
+  const ofRound = { round, changes: round.changes, hasDelivered: hasDelivered(active, round) };
+  return verdictAfterLastRound(end, { ...findings, ...ofRound }, track);
+}
+
+function factsOfEnd(
+  shared: SharedState,
+  active: ActiveJob,
+  past: PastTry | null,
+  { isLast, ...known }: Known,
+): { end: AttemptEnd; findings: Findings; track: TrackView } {
   const { track, origin } = shared;
   const { secondTry } = active;
   const end = endOf(shared, active, past);
   // Without another node, nothing in the output is worth the search.
   const isAlone = end.isHere && !secondTry && origin.candidates().every(({ isSelf }) => isSelf);
-  const findings: Findings = {
-    output: isAlone ? null : outputOf(active),
-    made: active.attempt?.seen.made,
-    round: returned,
-    changes: returned?.changes,
-    hasDelivered: returned !== undefined && hasDelivered(active, returned),
-    hasFirstEnding: active.streams?.hasEndings === true,
-    ...known,
+  return {
+    end: { ...end, isGivenUp: isLast ?? end.isGivenUp },
+    findings: {
+      output: isAlone ? null : outputOf(active),
+      made: active.attempt?.seen.made,
+      hasFirstEnding: active.streams?.hasEndings === true,
+      ...known,
+    },
+    track: {
+      skipsHere: () => track.skipsHere(trackedOf(active), end.node),
+      signsOfPass: () => track.signsOfPass(trackedOf(active), end.node),
+    },
   };
-  return verdictOf({ ...end, isGivenUp: isLast ?? end.isGivenUp }, findings, {
-    skipsHere: () => track.skipsHere(trackedOf(active), end.node),
-    signsOfPass: () => track.signsOfPass(trackedOf(active), end.node),
-  });
 }
 
 /** A line may print what it has redirected, so the two counts of skips are not added up. */

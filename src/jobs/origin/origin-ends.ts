@@ -33,7 +33,7 @@ import {
   takeBackFirstTry,
   type TryAtHome,
 } from './job-tries.ts';
-import { judge, learn, withDoubtsOfJob } from './job-verdict.ts';
+import { judgeAfterLastRound, judgeExit, learn, withDoubtsOfJob } from './job-verdict.ts';
 import type { LateEnds } from './late-ends.ts';
 import { factsOfJob, type SharedState, type ProjectSync } from './shared-state.ts';
 import { recordOf, returningRecordOf, withChanges } from './records/job-records.ts';
@@ -98,7 +98,7 @@ export class OriginEnds {
     const ended = result.kind === 'ended' ? result : null;
     const past = lostTryIn(this.#shared, active, result, drafts.job) ?? ended;
     if (past !== null && past.place.node !== this.#shared.self()) {
-      const verdict = judge(this.#shared, active, past);
+      const verdict = judgeExit(this.#shared, active, past);
       if (verdict.follows === 'again here')
         return void this.#holdChangesAndRunHere({
           active,
@@ -234,7 +234,7 @@ export class OriginEnds {
     void Promise.all([finalDrafts, examined, onContainers]).then(([final, withLocale, notices]) => {
       const returned = withDoubtsOfJob(this.#shared, active, withLocale);
       const draft = withNotices(final.job, notices ?? []);
-      const verdict = judge(this.#shared, active, result, { returned });
+      const verdict = judgeAfterLastRound(this.#shared, active, result, returned);
       if (verdict.follows !== 'again here')
         return this.#closeWithChanges(active, result, { ...final, job: draft }, returned);
 
@@ -307,7 +307,10 @@ export class OriginEnds {
 
     const isRepeatedHere = await noteCountedFailure(this.#shared, active, result, returned);
     if (isDaemonEnding()) return;
-    const verdict = judge(this.#shared, active, result, { returned, isRepeatedHere, isLast: true });
+    const verdict = judgeAfterLastRound(this.#shared, active, result, returned, {
+      isRepeatedHere,
+      isLast: true,
+    });
 
     const items = drafts.items.map((item) => this.#withChanges(active, item, returned));
     closeItems(this.#shared, active, items, result.place);

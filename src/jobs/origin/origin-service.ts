@@ -49,7 +49,7 @@ import { receiveFromExecutor } from './incoming-messages.ts';
 import { addJobWithClient, openClientStreams, stopReadingOutput } from './job-clients.ts';
 import { acceptBackgroundJob, acceptForegroundJob } from './job-intake.ts';
 import { silentTryOf } from './job-tries.ts';
-import { judge } from './job-verdict.ts';
+import { judgeExit } from './job-verdict.ts';
 import { backgroundEntryOf, openEntryOf, type ParentJob } from './journal/entry-conversion.ts';
 import { asReported, LateEnds } from './late-ends.ts';
 import { outlastsClient } from './long-waits.ts';
@@ -470,7 +470,7 @@ export class OriginService {
     const active = this.#jobs.get(job);
     if (active === undefined) return false;
     const lost = silentTryOf(this.#shared, active, place, tookMs);
-    return lost !== null && judge(this.#shared, active, lost).follows === 'again here';
+    return lost !== null && judgeExit(this.#shared, active, lost).follows === 'again here';
   }
 
   /** The jobs whose changes are being brought back, with the nodes that they come from. */

@@ -96,15 +96,18 @@ export interface Findings {
   /** Null unless it is a check or build, and its output has been read here. */
   readonly output: SearchedOutput | null;
   readonly made?: MadeSources | undefined;
-  /** Absent until the changes have come home, and for an attempt without a tree. */
-  readonly round?: RoundFindings | undefined;
   readonly changes?: Changes | null | undefined;
-  /** Its user has got output or files that can't be taken back. */
-  readonly hasDelivered?: boolean;
   /** Its failure has counted, and an unchanged repeat will run here (`tries-by-hand.ts`). */
   readonly isRepeatedHere?: boolean;
   /** The end of the first try's output is still at hand. */
   readonly hasFirstEnding?: boolean;
+}
+
+/** What is known once the last round of an attempt has ended. */
+export interface FinalFindings extends Findings {
+  readonly round: RoundFindings;
+  /** Its user has got output or files that can't be taken back. */
+  readonly hasDelivered: boolean;
 }
 
 /** What the track record knows of the line on the attempt's node. */

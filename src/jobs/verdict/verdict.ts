@@ -14,6 +14,7 @@ import type {
   Again,
   AttemptEnd,
   Failure,
+  FinalFindings,
   Findings,
   Learned,
   Lesson,
@@ -25,37 +26,59 @@ import { isPass, lessonsOfOutput, mayLackSomething, skippedIn } from './test-res
 import { whatBothTriesTeach, whyDoubtStays } from './two-tries.ts';
 
 /**
- * This is called twice. The first call comes when an attempt has ended, so that the changes of a
- * failed try can be held. The second comes when the changes are back, and then only what they show
- * can cause a second try.
+ * Comes before any changes are fetched, so that those of a failed try can be held. It is also the
+ * last verdict on an attempt that has no changes to fetch.
  */
-export function verdictOf(end: AttemptEnd, findings: Findings, track: TrackView): Verdict {
-  const { round, output } = findings;
-  const ofHeld = markIfChangesHeld(end, findings);
-  const ofOutput = lessonsOfOutput(end, output);
+export function verdictAtExit(end: AttemptEnd, findings: Findings, track: TrackView): Verdict {
+  const why = whyAgainForEnd(end, findings, track);
+  if (why !== null) return againHere(end, findings, why);
+  return { follows: 'stands', ...whatLastTryTeaches(end, findings, track) };
+}
 
-  const why = (round ? whyAgainForChanges : whyAgainForEnd)(end, findings, track);
+/** Comes when the changes are back. Now only what they show can cause a second try. */
+export function verdictAfterLastRound(
+  end: AttemptEnd,
+  findings: FinalFindings,
+  track: TrackView,
+): Verdict {
+  const { round } = findings;
+  const ofHeld = markIfChangesHeld(end, round);
+  const why = whyAgainForChanges(end, findings, track);
   if (why !== null) {
-    const wasTrusted = (end.firstTry?.trust ?? null) !== null;
-    const mayAwaitOwnModule = wasTrusted && output?.signs.areOnlyOfModules === true;
-    const mightHaveCounted = wasTrusted ? output?.isCut === false : why.may_lack === true;
-    const signs = mightHaveCounted ? output?.signs : undefined;
-    const lessons = [...ofHeld.lessons, ...ofOutput];
-    return { ...ofHeld, follows: 'again here', why, mayAwaitOwnModule, signs, lessons };
+    const again = againHere(end, findings, why);
+    return { ...again, lessons: [...ofHeld.lessons, ...again.lessons], notices: ofHeld.notices };
   }
 
+  const ofTry = whatLastTryTeaches(end, findings, track);
+  const ofNode = avoidIfCauseLiesThere(end, round);
+  // If the node is to be avoided, its pass is not noted, since a pass would make it eligible again.
+  const taught = ofTry.lessons.filter(({ kind }) => kind !== 'pass' || ofNode.length === 0);
+  return {
+    ...ofTry,
+    ...(failureOf(end, round) ?? { follows: 'stands' }),
+    lessons: [...ofHeld.lessons, ...ofNode, ...taught],
+    notices: [...ofHeld.notices, ...ofTry.notices],
+  };
+}
+
+function againHere(end: AttemptEnd, { output }: Findings, why: Again['why']): Again & Learned {
+  const wasTrusted = (end.firstTry?.trust ?? null) !== null;
+  const mightHaveCounted = wasTrusted ? output?.isCut === false : why.may_lack === true;
+  return {
+    follows: 'again here',
+    why,
+    mayAwaitOwnModule: wasTrusted && output?.signs.areOnlyOfModules === true,
+    signs: mightHaveCounted ? output?.signs : undefined,
+    lessons: lessonsOfOutput(end, output),
+    notices: [],
+  };
+}
+
+function whatLastTryTeaches(end: AttemptEnd, findings: Findings, track: TrackView): Learned {
   const ofTries = end.secondTry
     ? whatBothTriesTeach(end, end.secondTry, findings)
     : whatOnlyTryTeaches(end, findings, track);
-  const ofNode = avoidIfCauseLiesThere(end, findings);
-  // If the node is to be avoided, its pass is not noted, since a pass would make it eligible again.
-  const taught = ofTries.lessons.filter(({ kind }) => kind !== 'pass' || ofNode.length === 0);
-  return {
-    ...ofTries,
-    ...((round && failureOf(end, round)) ?? { follows: 'stands' }),
-    lessons: [...ofHeld.lessons, ...ofNode, ...ofOutput, ...taught],
-    notices: [...ofHeld.notices, ...ofTries.notices],
-  };
+  return { ...ofTries, lessons: [...lessonsOfOutput(end, findings.output), ...ofTries.lessons] };
 }
 
 function whyAgainForEnd(
@@ -84,13 +107,13 @@ function whyAgainForEnd(
 
 function whyAgainForChanges(
   end: AttemptEnd,
-  findings: Findings,
+  findings: FinalFindings,
   track: TrackView,
 ): Again['why'] | null {
   const { outcome } = end;
   if (outcome === null || !end.mayRunHereAgain) return null;
   if (!needsSecondTry({ ...end, outcome, isInDoubt: true })) return null;
-  const doubts = findings.round?.doubts ?? [];
+  const doubts = findings.round.doubts ?? [];
   if (doubts.some(({ kind }) => effectsOfDoubt(kind).ifChosen === 'exit 125')) return null;
 
   // Output that the line has redirected to a file could not be read before.
@@ -140,12 +163,11 @@ function whatOnlyTryTeaches(end: AttemptEnd, findings: Findings, track: TrackVie
  */
 function markIfChangesHeld(
   { spec, line, name, canRunHere }: AttemptEnd,
-  { round }: Findings,
+  { doubts }: RoundFindings,
 ): Learned {
   const mayStay =
     leavesOnlyIfWorthIt(spec) && canRunHere && line.placement?.mustLeave === undefined;
-  if (!mayStay || round?.doubts?.some(isOwnHeldChange) !== true)
-    return { lessons: [], notices: [] };
+  if (!mayStay || doubts?.some(isOwnHeldChange) !== true) return { lessons: [], notices: [] };
 
   const why = whyDoubtStays('held change', name);
   const notice = `${why}, so it runs locally from now on: run it again to have that change made here`;
@@ -153,9 +175,9 @@ function markIfChangesHeld(
 }
 
 /** A line that ends with 125 for a cause on the node that meshwork chose would do so each time. */
-function avoidIfCauseLiesThere(end: AttemptEnd, { round }: Findings): Lesson[] {
+function avoidIfCauseLiesThere(end: AttemptEnd, round: RoundFindings): Lesson[] {
   const { node, line, isNodeChosen, canRunHere } = end;
-  if (round === undefined || !isNodeChosen || !canRunHere) return [];
+  if (!isNodeChosen || !canRunHere) return [];
   if (effectsOfDoubt(failingDoubt(end, round)?.kind).liesThere !== true) return [];
   return [{ kind: 'wrong failure', node, lockfiles: line.lockfiles ?? '' }];
 }
@@ -199,16 +221,14 @@ function bindingDoubts({ doubts = [], doubted }: RoundFindings, isNodeChosen: bo
 /** The doubt that a second try could make up for. */
 function doubtForSecondTry(
   { exitCode, spec, line }: AttemptEnd,
-  { round, hasDelivered }: Findings,
+  { round, hasDelivered }: FinalFindings,
 ): Doubt | undefined {
-  if (round === undefined) return undefined;
-
   return bindingDoubts(round, true).find((doubt) => {
     if (!isOwnHeldChange(doubt)) return exitCode === 0;
     const hasBuilt = line.aim === 'products' && exitCode === 0;
     // A formatter may fail just because it has changed a file.
     const hasExitedUnasked = leavesOnlyIfWorthIt(spec) && exitCode !== null;
-    return (hasBuilt || hasExitedUnasked) && hasDelivered !== true;
+    return (hasBuilt || hasExitedUnasked) && !hasDelivered;
   });
 }
 

@@ -10,18 +10,19 @@ import { LOST } from '../../../../src/jobs/rules/tries/first-try.ts';
 import { signsOfLackIn } from '../../../../src/jobs/rules/tries/signs-of-lack.ts';
 import type {
   AttemptEnd,
+  FinalFindings,
   Findings,
   FirstTry,
   SecondTry,
   Verdict,
 } from '../../../../src/jobs/verdict/facts.ts';
-import { verdictOf } from '../../../../src/jobs/verdict/verdict.ts';
+import { verdictAfterLastRound, verdictAtExit } from '../../../../src/jobs/verdict/verdict.ts';
 import type { FailedTry } from '../../../../src/protocol/jobs/journal-entries.ts';
 import { NO_CHANGES } from '../../../../src/protocol/sync/changes.ts';
 import type { JobId, NodeId } from '../../../../src/util/index.ts';
 import { lineSpec } from '../../../fixtures/plain-spec.ts';
 
-type Case = Partial<AttemptEnd & Findings>;
+type Case = Partial<AttemptEnd & FinalFindings>;
 
 const TOWER = 'tower' as NodeId;
 const CHECK = { rerun: 'harmless', aim: 'verdict', checks: {} as LineChecks } as const;
@@ -54,8 +55,11 @@ const PASSED_CHECK: AttemptEnd & Findings = {
 };
 
 function verdictIn(changed: Case): Verdict {
-  const facts = { ...PASSED_CHECK, ...changed };
-  return verdictOf(facts, facts, { skipsHere: () => 1, signsOfPass: () => ['harmless'] });
+  const { round, hasDelivered = false, ...facts } = { ...PASSED_CHECK, ...changed };
+  const track = { skipsHere: () => 1, signsOfPass: () => ['harmless'] };
+  return round === undefined
+    ? verdictAtExit(facts, facts, track)
+    : verdictAfterLastRound(facts, { ...facts, round, hasDelivered }, track);
 }
 
 const first = (how: Partial<FirstTry> = {}): Case => ({
