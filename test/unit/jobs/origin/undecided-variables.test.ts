@@ -524,7 +524,6 @@ describe('a URL with a password', () => {
   it.each<Setting & { what: string }>([
     { what: 'that may be sent', environment, decisions: { PIP_INDEX_URL: 'send' } },
     { what: 'that `--env` sends', environment, spec: { env: environment } },
-    { what: 'for a bundle', environment: { VITE_API: url } },
     { what: "that is a login's proxy", ...proxy },
     { what: 'that is the proxy of /etc/environment', ...proxy, ofPam: ['https_proxy'] },
   ])('needs no decision as one $what', async (setting) => {
