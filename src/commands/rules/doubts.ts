@@ -13,6 +13,8 @@ interface Effects {
   readonly acceptedBy: readonly Acceptance[];
   /** Other kinds leave the exit code of a check alone. */
   readonly bindsChecks?: true;
+  /** It fails every job, as missing changes do, whatever its code and whichever job has caused it. */
+  readonly bindsAll?: true;
   /** It holds for each build in the tree. Other kinds hold only for a job that was alone there. */
   readonly isOfProducts?: true;
   /** It ends with `apply`, or with a later round. */
@@ -44,8 +46,8 @@ const WORKS_ONLY_THERE = {
 const KINDS_OF_DOUBTS = {
   /** The node's version of a source or a database has lost to the one here. */
   conflict: FAILS,
-  /** A job was given up, and a file of it was written here, too. `JobEnds` fails a check as well. */
-  'redone here': FAILS,
+  /** A job was given up, and a file of it was written here, too. */
+  'redone here': { ...FAILS, bindsAll: true },
   /** The node's commits are in another branch than the one that they were made on. */
   'displaced commits': FAILS,
   /** A source stays on the node, as when it is a link here. */

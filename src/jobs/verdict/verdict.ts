@@ -232,8 +232,10 @@ function doubtForSecondTry(
   });
 }
 
-/** The exit code of a check stands, whatever is in doubt. */
+/** The exit code of a check stands, unless a doubt binds all jobs. */
 function failingDoubt(end: Exit, round: RoundFindings): Doubt | undefined {
+  const ofAll = round.doubts?.find(({ kind }) => effectsOfDoubt(kind).bindsAll);
+  if (ofAll !== undefined) return ofAll;
   if (end.exitCode !== 0 || round.doubted?.isCheck === true) return undefined;
   return bindingDoubts(round, end.isNodeChosen)[0];
 }

@@ -63,8 +63,8 @@ export interface ReturnResult {
   readonly changes: Changes;
   readonly notices: readonly string[];
   /**
-   * Why changes are missing although the command ended by itself. Null if all arrived, or if a rule
-   * held them back.
+   * Why changes could not be fetched although the command ended by itself. Null if all arrived, or if
+   * a rule held them back: that is one of the `doubts`.
    */
   readonly missing: string | null;
   /** What has become of the missing changes. Absent if that is not known. */
@@ -449,7 +449,7 @@ const resultSoFar = (job: TreeJob, outcome: Outcome): ReturnResult => ({
   notices: [...notSentNotices(job, outcome), ...job.notices],
   noticeFacts: job.noticeFacts,
   olderPrograms: job.olderPrograms,
-  missing: job.doubts?.find(({ kind }) => kind === 'redone here')?.text ?? null,
+  missing: null,
   doubts: job.doubts,
   hasChangedTracked: job.hasChangedTracked,
   doubted: { isCheck: job.purpose === 'check', isLive: job.isLive, accepts: acceptancesOf(job) },

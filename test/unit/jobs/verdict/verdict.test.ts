@@ -300,6 +300,16 @@ it.each<[keyof typeof JOBS, DoubtKind[], Verdict['follows']]>([
   expect(verdictAmid(doubtsOf(...kinds), job).follows).toBe(follows);
 });
 
+it.each<[string, Case, Partial<DoubtedJob>]>([
+  ['a check', {}, { isCheck: true }],
+  ['a shell', {}, { isLive: true }],
+  ['a failed command', exit(1), {}],
+])("%s whose file was redone here fails, also if that may be another job's", (_, end, job) => {
+  const doubts = amongOtherJobs(doubtsOf('conflict', 'redone here'), true);
+  const verdict = verdictIn({ ...end, ...round(doubts, job) });
+  expect(verdict).toMatchObject({ follows: 'fails', why: 'redone here' });
+});
+
 it("a conflict that may be another job's fails no build", () => {
   expect(verdictAmid(amongOtherJobs(doubtsOf('conflict'), true), 'a build').follows).toBe('stands');
 });
