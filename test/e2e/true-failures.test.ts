@@ -113,8 +113,19 @@ describe.skipIf(lacks('pytest') || lacks('timeout'))(
 describe.skipIf(lacks('pytest'))('behind a pipe', () => {
   const WRITES_ON = "while True: print('more', flush=True)";
 
-  it('a suite whose reader leaves runs once, and is not called failed', async () => {
-    const made = suite(WRITES_ON);
+  it('a first try that its reader cuts off is tried here', async () => {
+    const made = suite("print('passes' if node == 'desk' else 'lacks a file')", WRITES_ON);
+    expect(await made.call('pytest -vs 2>&1 | head -20')).toMatchObject({
+      executed_on: 'desk',
+      stdout: expect.stringContaining('passes'),
+      notices: [expect.stringContaining('a pipe cut it off on tower')],
+    });
+  });
+
+  it('a passed suite whose reader leaves runs once, and is not called failed', async () => {
+    const made = suite("if not os.path.exists('endless'): return", WRITES_ON);
+    await made.call('pytest -vs');
+    writeTree(made.cwd, { endless: '' });
     expect(await made.call('pytest -vs 2>&1 | head -20')).toMatchObject({
       executed_on: 'tower',
       notices: [],

@@ -5,7 +5,7 @@ import type { PlacementRequest } from '../../commands/rules/placement-request.ts
 import { leavesOnlyIfWorthIt } from '../../protocol/jobs/job-spec.ts';
 import { hasPassed, type Outcome } from '../../protocol/jobs/jobs.ts';
 import type { FailedTry } from '../../protocol/jobs/journal-entries.ts';
-import { hasFailedByItself } from '../rules/tries/first-try.ts';
+import { hasFailedByItself, isCutOff } from '../rules/tries/first-try.ts';
 import { isPlainFailure, signsOfTestedCode } from '../rules/tries/signs-of-lack.ts';
 import { leftOutText } from '../rules/tries/try-texts.ts';
 import { compareRuns } from './compare-runs.ts';
@@ -49,7 +49,10 @@ export function whatBothTriesTeach(
     const text = `${failureText(failed)} and passed here, which counts. ${leftOutText(name)}`;
     return told(failed, text, wrongFailure);
   }
-  if (shown === 'fails here too') return failsHereToo(end, second, findings);
+  // A cut-off try neither earns its node trust nor speaks against it, since a pass, too, may be cut
+  // off on one machine only. A line that is cut off on both would run twice for ever.
+  const areBothCutOff = isCutOff(first) && isCutOff(end.outcome) && first.mishap === undefined;
+  if (shown === 'fails here too' || areBothCutOff) return failsHereToo(end, second, findings);
 
   // Nothing else tells the client of the failure.
   if (shown === 'cut short' && findings.hasFirstEnding === true) {
@@ -148,10 +151,11 @@ function endText(outcome: Outcome): string {
   return outcome.kind === 'signaled' ? outcome.signal : 'it could not be started';
 }
 
-const failureText = ({ name, outcome }: FailedTry): string =>
-  outcome.kind === 'unknown'
-    ? `its check left no exit code on ${name}`
-    : `it failed on ${name} (${endText(outcome)})`;
+function failureText({ name, outcome }: FailedTry): string {
+  if (outcome.kind === 'unknown') return `its check left no exit code on ${name}`;
+  if (isCutOff(outcome)) return `a pipe cut it off on ${name}`;
+  return `it failed on ${name} (${endText(outcome)})`;
+}
 
 /** Follows "Runs locally:". */
 export function whySecondTryStays(failed: FailedTry): string {

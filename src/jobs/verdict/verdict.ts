@@ -3,7 +3,13 @@ import { type Doubt, effectsOfDoubt, ORDER_OF_DOUBTS } from '../../commands/rule
 import { leavesOnlyIfWorthIt } from '../../protocol/jobs/job-spec.ts';
 import { ATTEMPTS_MAX, hasPassed } from '../../protocol/jobs/jobs.ts';
 import { isUnchanged } from '../../protocol/sync/changes.ts';
-import { type EndedTry, hasFailedByItself, LOST, UNTOLD } from '../rules/tries/first-try.ts';
+import {
+  type EndedTry,
+  hasFailedByItself,
+  isCutOff,
+  LOST,
+  UNTOLD,
+} from '../rules/tries/first-try.ts';
 import { isPlainFailure } from '../rules/tries/signs-of-lack.ts';
 import {
   countedFailureText,
@@ -98,6 +104,10 @@ function whyAgainForEnd(
 
   const skipped = doubtfulSkips(end, findings, track);
   if (skipped !== null) return again({ doubt: 'skipped tests', skipped }, true);
+
+  // Behind `head`, the reader may have seen a failure that no exit code tells of.
+  if (isCutOff(outcome) && end.line.checks?.codes === 'noted')
+    return firstTry.isPassedLine || firstTry.trust !== null ? null : again({}, true);
 
   if (!firstTry.isPassedLine)
     return whyFailureCounts(end, findings, track) === null ? again({}) : null;

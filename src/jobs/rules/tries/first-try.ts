@@ -10,10 +10,11 @@
 //
 // T1 Only a check or a build whose node meshwork has chosen gets a second try.
 // T2 It gets one only after its checks have failed by themselves, or have not told how they ended,
-//    or have skipped tests, or have lost their products, or have exited with changes held; and only
-//    if its input and enough of its time limit are left. A check in the foreground that left unasked
-//    also gets one if it was lost, and so does a single check whose node has stayed silent
-//    (`isSingleCheck`). Its first attempt may then still run, but none of its changes are wanted.
+//    or have skipped tests, or have lost their products, or have exited with changes held, or were
+//    cut off by a pipe of the line on a node that is not trusted with them; and only if its input
+//    and enough of its time limit are left. A check in the foreground that left unasked also gets
+//    one if it was lost, and so does a single check whose node has stayed silent (`isSingleCheck`).
+//    Its first attempt may then still run, but none of its changes are wanted.
 // T3 The second try runs here and nowhere else, so there is no third.
 import { type LineChecks, SIGPIPE_CODE } from '../../../commands/rules/line-checks.ts';
 import type { PlacementRequest } from '../../../commands/rules/placement-request.ts';
@@ -102,6 +103,10 @@ export function outcomeOfChecks(
   if (codes.some((code) => code !== 0)) return { kind: 'signaled', signal: 'SIGPIPE' };
   return isUntold ? UNTOLD : { kind: 'exited', code: 0 };
 }
+
+/** Whether the reader of a check has left before its end, so that its exit code says nothing. */
+export const isCutOff = (outcome: Outcome | null): boolean =>
+  outcome?.kind === 'signaled' && outcome.signal === 'SIGPIPE';
 
 /** Stands for the end of a lost check. Its node has ended it, or is told to once it is in reach. */
 export const LOST: Outcome = { kind: 'cancelled', code: null, signal: null };

@@ -62,7 +62,7 @@ export const CODE_WOULD_BE_LOST =
 
 /** Follows "Runs locally:". */
 export const whyFailingStays = (id: string): string =>
-  `it has failed both on another node and here, and has not passed since ${unmarkHint(id)}`;
+  `it has failed or was cut off both on another node and here, and has not passed since ${unmarkHint(id)}`;
 
 /** Says why a job that runs shows no stdout, if its first try is the reason. */
 export function stdoutWaitsNotices({ state, executed_on: name, first_try }: JobRecord): string[] {

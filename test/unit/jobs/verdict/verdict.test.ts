@@ -77,6 +77,11 @@ function second(outcome: FailedTry['outcome'], more: Partial<SecondTry> = {}): C
 }
 const FAILED = exit(1).outcome;
 const PASSED = exit(0).outcome;
+const SIGPIPE = { kind: 'signaled', signal: 'SIGPIPE' } as const;
+const CUT_OFF: Case = {
+  line: { ...CHECK, checks: { codes: 'noted' } as LineChecks },
+  outcome: SIGPIPE,
+};
 
 /** A second try that fails as the first one did, for want of this file. */
 function bothMiss(path: string, outcome: FailedTry['outcome']): Case {
@@ -111,6 +116,27 @@ it.each<[string, Case[], Verdict['follows'], string[], string?]>([
   ],
   ['a passed line with a known sign', [PASSED_LINE, exit(1), printed(0, 'harmless')], 'stands', []],
   ['a passed line with a new sign', [PASSED_LINE, exit(1), printed(0, 'new')], 'again here', []],
+  ['a first try that is cut off', [first(), CUT_OFF], 'again here', []],
+  ['a passed line that is cut off', [PASSED_LINE, CUT_OFF, printed(0, 'new')], 'stands', []],
+  ['a part that is cut off', [PART, CUT_OFF, printed(0, 'new')], 'stands', []],
+  ['a cut-off try without time', [first(), CUT_OFF, { leftMs: 10 }], 'stands', []],
+  ['a try whose client has stopped reading', [first(), CUT_OFF, { isGivenUp: true }], 'stands', []],
+  ['SIGPIPE in a line without a pipe', [first(), { outcome: SIGPIPE }], 'stands', []],
+  ['a pass after a cut-off try', [second(SIGPIPE)], 'stands', [], 'a pipe cut it off on tower'],
+  [
+    'two cut-off tries',
+    [second(SIGPIPE), CUT_OFF],
+    'stands',
+    ['confirming try', 'failure here'],
+    'a pipe cut it off on tower and then here too',
+  ],
+  [
+    'two cut-off tries after a full disk',
+    [second({ ...SIGPIPE, mishap: 'disk' }), CUT_OFF],
+    'stands',
+    [],
+    'only the local rerun',
+  ],
   ['a counted failure', [exit(1), { isRepeatedHere: true }], 'stands', [], 'rerun it unchanged'],
   ['a pass with the known skips', [first(), printed(1)], 'stands', ['signs of pass', 'pass']],
   ['a pass with more skips', [first(), printed(2)], 'again here', ['signs of pass']],
