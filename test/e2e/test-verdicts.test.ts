@@ -6,6 +6,7 @@ import { execFileSync } from 'node:child_process';
 import { chmodSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { STDOUT_WAIT_MS_MAX } from '../../src/jobs/rules/tries/first-try.ts';
 import type { RunObject } from '../../src/protocol/control-reports.ts';
 import { barePath } from '../fixtures/bare-machine.ts';
 import { McpSession } from '../fixtures/mcp-client.ts';
@@ -111,6 +112,21 @@ describe('skipped tests', () => {
     const words = [process.execPath, CLI, '--home', desk.home, 'run', '--', 'bin/pytest'];
     await startProgram('sh', ['-c', '"$@" > "$0"', file, ...words], options).done;
     expect(readFileSync(file, 'utf8')).toBe('on desk\n3 passed in 0.01s\n');
+  });
+
+  it('a file for both outputs is written live, and gets both tries', async () => {
+    const file = join(mesh.folder('outputs'), 'both.log');
+    const go = `${file}.go`;
+    onTestFinished(() => writeFileSync(go, ''));
+    const { options } = project(`until [ -e '${go}' ]; do sleep 0.05; done; ${RED}`, GREEN);
+    const words = [process.execPath, CLI, '--home', desk.home, 'run', '--', 'bin/pytest'];
+    const { done } = startProgram('sh', ['-c', '"$@" > "$0" 2>&1', file, ...words], options);
+    const log = (): string => readFileSync(file, 'utf8');
+
+    await expect.poll(log, { timeout: STDOUT_WAIT_MS_MAX / 2 }).toContain('on tower');
+    writeFileSync(go, '');
+    await done;
+    expect(log()).toMatch(/1 failed.*\n.*only what follows counts\non desk\n3 passed/);
   });
 
   it('a count of skips holds behind another launcher, and beside another command', async () => {

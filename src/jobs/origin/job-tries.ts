@@ -20,6 +20,7 @@ import {
   outcomeOfChecks,
   STDOUT_WAIT_BYTES_MAX,
   STDOUT_WAIT_MS_MAX,
+  writesLiveLog,
 } from '../rules/tries/first-try.ts';
 import type { TrustReason } from '../rules/tries/try-texts.ts';
 import type { Again } from '../verdict/facts.ts';
@@ -112,7 +113,7 @@ export function beginTry(
   };
   attempt.stdoutWait = wait;
 
-  if (spec.terminal !== null) return;
+  if (spec.terminal !== null || writesLiveLog(spec)) return;
   // A line that the node has passed seldom runs twice. So its stdout is held back only if the
   // output of two runs would spoil a report or a file.
   const isReport = prepared?.checks?.testRun?.namesReportFormat === true;

@@ -5,6 +5,7 @@ import { sharePlatform } from '../../protocol/mesh/facts.ts';
 import { NONE_OMITTED } from '../../protocol/sync/changes.ts';
 import type { ReturnResult } from '../../sync/index.ts';
 import { unreachable } from '../../util/index.ts';
+import { writesLiveLog } from '../rules/tries/first-try.ts';
 import type { AttemptEnd, Findings, Lesson, TrackView, Verdict } from '../verdict/facts.ts';
 import { verdictAfterLastRound, verdictAtExit } from '../verdict/verdict.ts';
 import { type ActiveJob, trackedOf } from './active-job.ts';
@@ -106,11 +107,15 @@ function endOf(shared: SharedState, active: ActiveJob, past: PastTry | null): At
  * The sources that came in the last round don't count, since all of them are taken back before the
  * job ends. Products and logs can't be taken back, and sources of an earlier round may have been read.
  */
-function hasDelivered({ streams }: ActiveJob, { changes, noticeFacts }: ReturnResult): boolean {
+function hasDelivered(
+  { spec, streams }: ActiveJob,
+  { changes, noticeFacts }: ReturnResult,
+): boolean {
   const { returned: written, deleted, more = NONE_OMITTED } = changes;
   const cameHome = written.length + deleted.length + more.returned + more.deleted;
   const canBeTakenBack = noticeFacts?.flatMap((fact) => fact.sourcesBrought ?? []).at(-1) ?? 0;
-  return cameHome > canBeTakenBack || (streams?.passedOnOfAllAttempts.stdout ?? 0) > 0;
+  const hasPrinted = (streams?.passedOnOfAllAttempts.stdout ?? 0) > 0;
+  return cameHome > canBeTakenBack || (hasPrinted && !writesLiveLog(spec));
 }
 
 export function withDoubtsOfJob(

@@ -62,6 +62,13 @@ export function mayGetSecondTry(
   return placement.mustLeave === undefined && !needsPrivateTree && !hasProductsElsewhere;
 }
 
+/**
+ * Whether both outputs go to one file, as after `> test.log 2>&1`. Like a terminal, that gets both
+ * tries as they come, with a line between them.
+ */
+export const writesLiveLog = (spec: Pick<JobSpec, 'stdout_is_file' | 'merge'>): boolean =>
+  spec.stdout_is_file === true && spec.merge;
+
 export const nodesWithFullDisk = (nodes: readonly Candidate[]): NodeId[] =>
   nodes.filter(({ load }) => load?.low_disk_bytes !== undefined).map(({ id }) => id);
 
