@@ -48,11 +48,19 @@ const SUMMARY_OF_MISSING_MODULE = / - ModuleN/;
 const NAMED_MODULE = /No module named '[\w.]+'/;
 
 /**
- * What differs between two runs that print the same message: temporary folders, times and other
- * numbers. A port of four digits stays, since it is mostly that of a known server.
+ * What differs between two runs that print the same message: temporary folders, also in a line that
+ * is shortened, Python's temporary names, times and other numbers. A port of four digits stays, since
+ * it is mostly that of a known server.
  */
 const CHANGING =
-  /\/(?:tmp|var\/folders)\/[^\s'"]{0,256}\/|(?<![a-z\d])(?!(?<=:)\d{4}\b)\d+(?: ?m?s\b)?/g;
+  /\/(?:tmp|var\/folders)\/[^\s'"]{0,256}(?:\/|\.\.\.)|\btmp[a-z\d_]{8}\b|(?<![a-z\d])(?!(?<=:)\d{4}\b)\d+(?: ?m?s\b)?/g;
+/**
+ * mkdtemp makes a folder anywhere, and ends its name with six random characters, or eight in Python.
+ * A plain word, as in `test-images`, is not taken for those.
+ */
+const RANDOM_FOLDER = /(?:tmp|[-_.](?![a-z_]+\/))(?:[a-zA-Z\d]{6}|[a-z\d_]{8})\//;
+/** Of a path that pytest has shortened, all that is left may be a folder. */
+const FOLDERS_OF_PATH = /(?<![^\s'"])[^\s'"]*(?:\/|\.\.\.)/g;
 
 export interface SignsOfLack {
   /** A hash for each different line that has a sign. */
@@ -79,8 +87,11 @@ export function signsOfLackIn(output: string, withheld: readonly string[] = []):
   return { hashes: [...new Set(hashes)], areOnlyOfModules, ofFiles };
 }
 
+const withoutFolders = (line: string, which: RegExp): string =>
+  line.replaceAll(FOLDERS_OF_PATH, (folders) => (which.test(folders) ? '' : folders));
+
 const hashOf = (line: string): string =>
-  signHashOf(line.replaceAll(CHANGING, '').replaceAll(/\W/g, ''));
+  signHashOf(withoutFolders(line, RANDOM_FOLDER).replaceAll(CHANGING, '').replaceAll(/\W/g, ''));
 
 /** Python and Node.js name the path behind these words, and Go and the shell before them. */
 const MISSING_PATH =
@@ -90,7 +101,7 @@ const ECHO = /^\W*code: 'ENOENT',?\s*$|\.\.\.\s*$/;
 const TEMPORARY_FOLDER = /^(?:\/private)?\/(?:tmp|var\/tmp|var\/folders)\//;
 /** A name without a folder or an extension may be that of a program. */
 const RELATIVE_PATH = /^(?!\.\.|~).*(?:\/|\.[a-z])/i;
-const FOLDERS_OF_PATH = /(?<![^\s'"])\/[^\s'"]*\//g;
+const ABSOLUTE_PATH = /^\//;
 
 /**
  * The hashes of a first try's signs that are due to the code under test: the second try has printed
@@ -98,20 +109,26 @@ const FOLDERS_OF_PATH = /(?<![^\s'"])\/[^\s'"]*\//g;
  * @param root the top of the project here
  */
 export function signsOfTestedCode(first: SignsOfLack, second: SignsOfLack, root: string): string[] {
+  const { ofFiles: there = [] } = first;
+  // A folder of a cache may look random too, but has the same name in both tries.
+  const isInNewFolder = (path: string): boolean => {
+    const [name] = RANDOM_FOLDER.exec(path) ?? [];
+    return name !== undefined && !there.some((line) => line.includes(name));
+  };
   const namesOwnPath = (line: string): boolean => {
     const [, behind, before] = MISSING_PATH.exec(line) ?? [];
     const path = behind ?? before ?? '';
     if (!path.startsWith('/')) return RELATIVE_PATH.test(path);
-    return holdsPath(root, path) || TEMPORARY_FOLDER.test(path);
+    return holdsPath(root, path) || TEMPORARY_FOLDER.test(path) || isInNewFolder(path);
   };
   const { ofFiles: here = [] } = second;
   const own = here.filter(namesOwnPath);
   if (own.length === 0) return [];
 
   // A Mac has the project at another path.
-  const likenessOf = (line: string): string => hashOf(line.replaceAll(FOLDERS_OF_PATH, ''));
+  const likenessOf = (line: string): string => hashOf(withoutFolders(line, ABSOLUTE_PATH));
   const confirmed = new Set([...own, ...here.filter((line) => ECHO.test(line))].map(likenessOf));
-  return (first.ofFiles ?? []).filter((line) => confirmed.has(likenessOf(line))).map(hashOf);
+  return there.filter((line) => confirmed.has(likenessOf(line))).map(hashOf);
 }
 
 function linesWith(sign: RegExp, output: string): string[] {

@@ -131,6 +131,7 @@ it.each([
 it.each([
   { pass: "ENOENT: open '/home/ada/cache.json'", now: "ENOENT: open '/home/ada/data.csv'" },
   { pass: "ENOENT: open '/tmp/a/data1.csv'", now: "ENOENT: open '/tmp/a/data2.csv'" },
+  { pass: "ENOENT: open 'test-images/a.png'", now: "ENOENT: open 'test-videos/a.png'" },
   { pass: 'connect ECONNREFUSED 127.0.0.1:6379', now: 'connect ECONNREFUSED 127.0.0.1:5432' },
 ])('a sign counts although a pass has printed one of its kind: $now', ({ pass, now }) => {
   expect(failureCounts(`${pass}\n${now}\n`, `${pass}\n`)).toBe(false);
@@ -164,7 +165,31 @@ it.each([
   expect(countsNextTime(there, here)).toBe(true);
 });
 
+const nodeMisses = (path: string): string =>
+  `Error: ENOENT: no such file or directory, open '${path}'`;
+const PYTHON_NAMES = ['d26lw77p', 'qimnuaze', '7oho_jmn'];
+const NODE_NAMES = ['S3rTqF', 'x81kPa', 'Mq0Zbb'];
+
 it.each([
+  { sign: pythonMisses('/tmp/tmp*/a.csv'), names: PYTHON_NAMES },
+  { sign: pythonMisses('/tmp/tmp*'), names: PYTHON_NAMES },
+  { sign: pythonMisses('/scratch/tmp*/out/a.csv'), names: PYTHON_NAMES },
+  { sign: pythonMisses('./tmp*/a.csv'), names: PYTHON_NAMES },
+  {
+    sign: `${pythonMisses('/tmp/shop*/a.csv')}\nFAILED a.py::t - No such file or directory: '/tmp/shop*...`,
+    names: PYTHON_NAMES,
+  },
+  { sign: nodeMisses('test-*/a.json'), names: NODE_NAMES },
+  { sign: nodeMisses('/Users/ada/shop/test/.out-*/a.json'), names: NODE_NAMES },
+  { sign: nodeMisses('/run/user/1000/shop-*/a.json'), names: NODE_NAMES },
+])('a sign of both tries is known under a third temporary name: $sign', ({ sign, names }) => {
+  const signsOfRun = (at: number) => signsOfLackIn(`${sign.replaceAll('*', names[at] ?? '')}\n`);
+  const harmless = signsOfTestedCode(signsOfRun(0), signsOfRun(1), '/Users/ada/shop');
+  expect(isPlainFailure({ kind: 'exited', code: 1 }, signsOfRun(2), harmless)).toBe(true);
+});
+
+it.each([
+  { there: pythonMisses('/Users/ada/.cache/model-a1b2c3d4/weights.bin') },
   { there: pythonMisses('ffmpeg') },
   { there: pythonMisses('python3.12') },
   { there: pythonMisses('/Users/ada/data.csv') },
