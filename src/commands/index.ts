@@ -60,7 +60,7 @@ export { type CargoTest, cargoTestsAmong } from './tools/cargo-tests.ts';
 export { programMakingOf, programUseOf, runsCtestWithoutBuilding } from './tools/program-use.ts';
 export { lookupIn } from './rules/shell/script-texts.ts';
 export { readPins, readScripts } from './tools/project-files.ts';
-export { testSelectionOf } from './tools/suite-paths.ts';
+export { knownChecksOf } from './tools/known-checks.ts';
 export {
   doesOnlyManageContainers,
   surelyCallsContainerTool,

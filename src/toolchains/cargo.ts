@@ -1,5 +1,5 @@
 // Rust, with Cargo and rustup.
-import { INSTALL, of } from './forms/commands.ts';
+import { afterSubcommand, anyOption, INSTALL, of } from './forms/commands.ts';
 import { LIKE_GCC, LIKE_GO } from './forms/path-roles.ts';
 import type { PackageManifests } from './forms/server-clients.ts';
 import { quotedValueOf, valuesIn } from './forms/setting-values.ts';
@@ -96,12 +96,14 @@ export const cargo: Toolchain = {
       installsOutsideBy: INSTALL,
       tasks: { are: 'first operand', subcommands: ['make', 'xtask'], listedAmong: 'builds' },
       tests: {
-        subcommand: 'test',
-        prints:
-          /^(?:--|-q|-v+|--(?:quiet|verbose|no-?capture|show-output|no-fail-fast|color[= ]\w+))$/,
+        wordsForTests: afterSubcommand('test', 't'),
+        prints: anyOption(String.raw`--, -q, -v+, --quiet, --verbose, --no-?capture, --show-output
+          --no-fail-fast, --color=\w+, --message-format=[\w-]+, --format=(?:pretty|terse)
+          --test-threads=\d+, -j ?\d+, --jobs=\d+, --offline, --locked, --frozen`),
         namesTests: /^--exact$/,
-        namesTargets:
-          /^--(?:lib|doc|bins|tests|examples|benches|all-targets|(?:bin|test|example|bench)[= ].+)$/,
+        namesTargets: anyOption(`--(?:lib|doc|bins|tests|examples|benches|all-targets)
+          --(?:bin|test|example|bench|package)=.+, -p .+, --workspace, --all`),
+        flags: anyOption('-r, --release, --(?:all|no-default)-features, --(?:include-)?ignored'),
         operands: 'names',
       },
     },
@@ -225,6 +227,7 @@ export const cargo: Toolchain = {
     { readBy: 'cargo:clippy', above: [nearest('clippy.toml .clippy.toml')] },
   ],
   variables: {
+    printing: 'RUST_BACKTRACE CARGO_TERM_COLOR CARGO_TERM_QUIET',
     settings: 'CARGO CARGO_* RUST_*',
     inputs: 'RUSTC*',
     ownFolders: 'CARGO_HOME RUSTUP_HOME',

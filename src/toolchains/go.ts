@@ -1,5 +1,5 @@
 import { wordsIn } from '../util/index.ts';
-import { INSTALL, of } from './forms/commands.ts';
+import { afterSubcommand, anyOption, INSTALL, of } from './forms/commands.ts';
 import { LIKE_GO } from './forms/path-roles.ts';
 import { valuesIn } from './forms/setting-values.ts';
 import { eachVariable, endings, nearest } from './forms/tool-reads.ts';
@@ -54,12 +54,14 @@ export const go: Toolchain = {
       // Without `-o`, the report on coverage opens in a browser.
       isBoundBy: /\btool (?:trace\b|pprof .*-(?:http|web)|cover (?!.*-o[ =]).*-html)/,
       tests: {
-        subcommand: 'test',
+        wordsForTests: afterSubcommand('test'),
         // `-count=1` is the way to have a result printed that does not come from Go's cache.
-        prints: /^--?(?:v|json|failfast|count[= ]1)$/,
+        prints: anyOption(String.raw`--?(?:v|json|failfast|fullpath), --?count=\d+
+          --?timeout=\w+, --?(?:p|parallel)=\d+`),
         namesTests: /^--?run[= ]/,
+        extras: anyOption('--?race, --?cover, --?cover(?:mode|pkg|profile)=.+'),
+        flags: anyOption('--?short, --?benchmem, --?trimpath'),
         operands: 'paths',
-        allPaths: ['./...'],
       },
     },
     'golangci-lint': {},

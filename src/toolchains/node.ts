@@ -1,5 +1,5 @@
 // Node.js, with npm, Yarn and pnpm, and the test runners vitest and jest.
-import { of } from './forms/commands.ts';
+import { anyOption, of } from './forms/commands.ts';
 import { LIKE_GO, LIKE_PYTHON, type PathRoles } from './forms/path-roles.ts';
 import { valuesIn } from './forms/setting-values.ts';
 import { ANY_TEXT, named, nearest, sshAfter } from './forms/tool-reads.ts';
@@ -51,6 +51,11 @@ const FNM = { variable: 'FNM_DIR', versions: 'node-versions' };
 const GLOBALLY = /(?:^| )(?:-g|--global)\b/;
 const TEST_PATHS: PathRoles = { operands: ['name*'], text: ['-t', '-g', '--testNamePattern'] };
 
+/** What vitest and jest have in common among their `prints`. */
+const JEST_LIKE_PRINTS = String.raw`--silent, --(?:no-)?colors?, --colors?=false, --no-coverage
+  --coverage=false, --watch=false, --logHeapUsage, --passWithNoTests, --maxWorkers=\d+%?
+  --testTimeout=\d+`;
+
 export const node: Toolchain = {
   programs: {
     node: {
@@ -62,6 +67,17 @@ export const node: Toolchain = {
         '-r --require --import --loader -C --conditions --env-file --max-old-space-size',
       isInterpreter: true,
       paths: LIKE_PYTHON,
+      tests: {
+        wordsForTests: (words) =>
+          words.includes('--test') ? words.filter((word) => word !== '--test') : null,
+        prints: anyOption(String.raw`--test-reporter=(?:spec|tap|dot|junit), --no-warnings
+          --test-reporter-destination=std(?:out|err), --test-(?:concurrency|timeout)=\d+
+          --test-force-exit, --trace-warnings, --enable-source-maps, --disable-warning=\w+`),
+        namesTests: /^--test-name-pattern[= ]/,
+        extras: /^--experimental-test-coverage$/,
+        flags: /^--(?:(?:no-)?experimental-(?!loader)[\w-]+|expose-gc|test-only)$/,
+        operands: 'paths',
+      },
     },
     npm: {
       version: DASHED,
@@ -117,11 +133,19 @@ export const node: Toolchain = {
       script: /node_modules\/.+\/(vitest)\.m?js$/,
       paths: TEST_PATHS,
       tests: {
-        prints:
-          /^(?:--(?:run|silent|hideSkippedTests|(?:no-)?color|bail[= ]\d+)|--reporter[= ](?:default|verbose|dot|basic|json|tap))$/,
+        wordsForTests: (words) =>
+          words.some((word) => /^(?:bench|dev|init|list|related|typecheck|watch)$/.test(word))
+            ? null
+            : words.slice(words[0] === 'run' ? 1 : 0),
+        prints: anyOption(String.raw`${JEST_LIKE_PRINTS}, --run, --no-watch, --hideSkippedTests
+          --bail=\d+, --reporter=(?:default|verbose|dot|basic|json|tap|tap-flat|tree|agent|minimal)
+          --silent=(?:true|false|passed-only), --coverage.enabled=false, --no-file-parallelism
+          --printConsoleTrace, --disableConsoleIntercept`),
         namesTests: /^(?:-t|--testNamePattern)[= ]/,
-        measures: /^--coverage$/,
+        extras: anyOption('--coverage, --coverage.enabled, --coverage.reporter=.+'),
+        flags: anyOption('-u, --globals, --typecheck, --no-isolate'),
         operands: 'paths',
+        defaultVariable: 'NODE_ENV=test',
       },
       hasBrowserOption: true,
     },
@@ -129,9 +153,16 @@ export const node: Toolchain = {
       heedsLastWatchOption: true,
       paths: TEST_PATHS,
       tests: {
-        prints: /^(?:-b|--(?:bail(?:=\d+)?|verbose|silent|noStackTrace|(?:no-)?colors?))$/,
+        wordsForTests: (words) => words,
+        prints:
+          anyOption(String.raw`${JEST_LIKE_PRINTS}, -b, --bail, --bail=\d+, --verbose(?:=false)?
+          --noStackTrace, --json, --expand, --ci, -i, --runInBand, --forceExit, --detectOpenHandles
+          --watchAll=false, --no-cache, --no-watchman, --reporters=(?:default|summary)`),
         namesTests: /^(?:-t|--testNamePattern)[= ]/,
-        measures: /^--coverage$/,
+        namesTargets: anyOption('--testPathPatterns?=.+'),
+        extras: anyOption('--coverage, --collectCoverage, --coverageReporters=.+'),
+        flags: anyOption('-u, --updateSnapshot, --runTestsByPath'),
+        defaultVariable: 'NODE_ENV=test',
         operands: 'paths',
         hasListOptions: true,
       },
@@ -209,8 +240,9 @@ export const node: Toolchain = {
       valueOptions: ['-p', '--package', '-w', '--workspace'],
       lineOptions: ['-c', '--call'],
       hasOwnSearchPath: true,
+      isTransparent: true,
     },
-    'corepack, pnpm exec, yarn exec': { hasOwnSearchPath: true },
+    'corepack, pnpm exec, yarn exec': { hasOwnSearchPath: true, isTransparent: true },
     'pnpx, pnpm dlx': { valueOptions: ['--package'], hasOwnSearchPath: true },
     'yarn dlx': { valueOptions: ['-p', '--package'], hasOwnSearchPath: true },
   },
@@ -354,6 +386,7 @@ export const node: Toolchain = {
   ],
   caches: { selfChecking: '.vitest-cache .experimental-vitest-cache install-state.gz' },
   variables: {
+    printing: 'NODE_NO_WARNINGS NODE_DISABLE_COLORS',
     settings: 'NODE_OPTIONS NODE_PATH NPM_CONFIG_* npm_* YARN_* COREPACK_*',
     outputs: 'NPM_CONFIG_PREFIX',
     ownFolders: 'NODE PNPM_HOME npm_execpath npm_node_execpath npm_config_*',

@@ -1,6 +1,6 @@
 import { of } from './forms/commands.ts';
 import type { Toolchain } from './forms/toolchain.ts';
-import { TASKS } from './forms/wrapper.ts';
+import { inVirtualenv, TASKS } from './forms/wrapper.ts';
 import { PYTHON_PINS, VIRTUALENV } from './python.ts';
 
 /**
@@ -43,7 +43,7 @@ export const poetry: Toolchain = {
     ),
     live: [],
   },
-  wrappers: { 'poetry run': TASKS },
+  wrappers: { 'poetry run': { ...TASKS, ...inVirtualenv('VIRTUAL_ENV') } },
   machineCode: null,
   dependencies: [POETRY],
   // It reads the manifests of Python, so python.ts names it.

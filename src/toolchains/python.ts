@@ -1,6 +1,6 @@
 // Python, with pip, pipenv, pdm and hatch, and the test runner pytest.
 import { phrasesIn, quoteWord, wordSet, wordsIn } from '../util/index.ts';
-import { INSTALL, of, type UsualLines } from './forms/commands.ts';
+import { anyOption, INSTALL, of, type UsualLines } from './forms/commands.ts';
 import type { VariableChanges } from './forms/dependency-recipe.ts';
 import { LIKE_PYTHON } from './forms/path-roles.ts';
 import type { PackageManifests } from './forms/server-clients.ts';
@@ -18,7 +18,7 @@ import {
 import type { Program, Toolchain } from './forms/toolchain.ts';
 import { allBut, inConfig, sections } from './forms/user-settings.ts';
 import { DASHED } from './forms/version-probe.ts';
-import { TASKS } from './forms/wrapper.ts';
+import { inVirtualenv, TASKS } from './forms/wrapper.ts';
 
 const PIP = {
   form: sections,
@@ -132,9 +132,21 @@ export const python: Toolchain = {
         write: ['--basetemp', '--html'],
       },
       tests: {
+        // The value of `--cov` may be left out.
+        wordsForTests: (words) =>
+          words.map((word, at) =>
+            word === '--cov' && (words[at + 1] ?? '-').startsWith('-') ? '--cov=.' : word,
+          ),
         prints:
-          /^(?:-[lqsvx]+|-r[a-zA-Z]+|--(?:quiet|verbose|exitfirst|showlocals|no-header|no-summary|disable-warnings|(?:tb|maxfail|color|durations|capture)[= ][\w-]+))$/,
+          anyOption(String.raw`-[lqsvx]+, -[lqsvx]*r ?[a-zA-Z]+, --quiet, --verbose, --exitfirst
+          --showlocals, --no-header, --no-summary, --disable-(?:pytest-)?warnings, --full-trace
+          --(?:tb|maxfail|color|durations|durations-min|capture|show-capture|verbosity)=[\w.-]+
+          --log-(?:cli-)?level=\w+, --junit-?xml=.+, -p ?no:(?:cacheprovider|warnings), --no-cov
+          --ff, --failed-first, --setup-show`),
         namesTests: /^-k./,
+        extras: anyOption(String.raw`--cov=[^-].*, --cov-branch, --cov-(?:report|fail-under)=.+
+          -n ?(?:auto|logical|\d+), --timeout=\d+`),
+        flags: anyOption('--lf, --last-failed, --strict-(?:markers|config), --doctest-modules'),
         operands: 'paths',
       },
       hasBrowserOption: true,
@@ -197,8 +209,8 @@ export const python: Toolchain = {
     withoutFile: { yapf: '-l --lines --style', pyflakes: '' },
   },
   wrappers: {
-    'pipenv run': TASKS,
-    'pdm run': { ...TASKS, valueOptions: ['-p', '--project'] },
+    'pipenv run': { ...TASKS, ...inVirtualenv('VIRTUAL_ENV') },
+    'pdm run': { ...TASKS, ...inVirtualenv('VIRTUAL_ENV'), valueOptions: ['-p', '--project'] },
     'hatch run': { ...TASKS, mayNameVersion: true, valueOptions: ['-e', '--env'] },
     'hatch env run': { ...TASKS, valueOptions: ['-e', '--env'] },
     'pipx run': {
@@ -318,6 +330,7 @@ export const python: Toolchain = {
     record: /(?:^|\/)\.pytest_cache(?=\/v\/cache\/)/,
   },
   variables: {
+    printing: 'PYTHONUNBUFFERED PYTHONDONTWRITEBYTECODE PYTHONFAULTHANDLER PY_COLORS',
     settings: 'PYTHON* PIP_* PIPX_* PIPENV_* PDM_*',
     inputs: 'PYTHON* VIRTUAL_ENV',
     ofMachine: 'VIRTUAL_ENV*',

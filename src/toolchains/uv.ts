@@ -2,6 +2,7 @@ import { wordsIn } from '../util/index.ts';
 import { of } from './forms/commands.ts';
 import type { Toolchain } from './forms/toolchain.ts';
 import { allBut, type UserSettings } from './forms/user-settings.ts';
+import { inVirtualenv } from './forms/wrapper.ts';
 import { PYTHON_PINS, VIRTUALENV } from './python.ts';
 
 const UV_SETTINGS: UserSettings = {
@@ -40,7 +41,12 @@ export const uv: Toolchain = {
     other: ['uv tool run'],
   },
   wrappers: {
-    'uv run': { ...UV_RUN, commandOptions: ['-m', '--module'], runsTasks: true },
+    'uv run': {
+      ...UV_RUN,
+      ...inVirtualenv('UV_PROJECT_ENVIRONMENT'),
+      commandOptions: ['-m', '--module'],
+      runsTasks: true,
+    },
     'uvx, uv tool run': UV_RUN,
   },
   machineCode: null,

@@ -220,7 +220,7 @@ it('a failure says what it says without meshwork, and one line of ours at most',
   expect(here?.text).toMatch(/^Exit code 2\nbroken on desk\nwhy\n/);
   // The session has ANTHROPIC_API_KEY, which the line must not blame.
   const line =
-    'meshwork: it failed on tower (exit 2) and then here too, so this is the local result. It runs locally until it passes';
+    'meshwork: it failed on tower (exit 2) and then here too, so this is the local result';
   expect(tried?.text).toBe(`${here?.text}\n${line}`);
 });
 

@@ -47,6 +47,7 @@ const EXCEPTIONS: Readonly<Record<string, string>> = {
   'commands/rules/classes/task-tools.ts READERS': KEYS_OF_CODE,
   'commands/rules/shell/printed-paths.ts PRINTERS go': KEYS_OF_CODE,
   'commands/tasks/followed-tasks.ts READERS': KEYS_OF_CODE,
+  'commands/tools/suite-paths.ts SELECTORS': KEYS_OF_CODE,
   'commands/tools/tool-stores.ts STORES': KEYS_OF_CODE,
 
   'platform/machine/tool-versions.ts MANAGER_VARIABLE rustup': ONE_TOOL,

@@ -269,25 +269,61 @@ describe('what is learned', () => {
     await made.run();
     const nodesWhileRed = made.ran();
 
+    writeTree(made.cwd, { edited: '' });
+    const secondRed = await made.run();
+
     writeFileSync(join(made.cwd, 'state'), 'green');
     const firstGreen = await made.run();
     const secondGreen = await made.run();
 
     writeFileSync(join(made.cwd, 'state'), 'red');
-    return { firstRed, nodesWhileRed, firstGreen, secondGreen, redAgain: await made.run() };
+    const redAgain = await made.run();
+    return { firstRed, nodesWhileRed, secondRed, firstGreen, secondGreen, redAgain };
   });
 
-  it('a check that fails here too stays here until it has passed', async () => {
-    const { firstRed, nodesWhileRed, firstGreen, secondGreen } = await redThenGreenThenRed();
+  it('a check that fails here too stays here until an edit', async () => {
+    const { firstRed, nodesWhileRed } = await redThenGreenThenRed();
     expect(firstRed).toMatchObject({
       return_code: 2,
-      notices: [
-        'it failed on tower (exit 2) and then here too, so this is the local result. It runs locally until it passes',
-      ],
+      notices: ['it failed on tower (exit 2) and then here too, so this is the local result'],
     });
     expect(nodesWhileRed).toEqual(['tower', 'desk', 'desk', 'desk']);
+  });
+
+  it('a check that fails on both machines again after an edit stays here until it has passed', async () => {
+    const { secondRed, firstGreen, secondGreen } = await redThenGreenThenRed();
+    expect(secondRed).toMatchObject({
+      attempts: 2,
+      notices: [expect.stringContaining('It runs locally until it passes')],
+    });
     expect(firstGreen).toMatchObject({ return_code: 0, executed_on: 'desk' });
     expect(secondGreen).toMatchObject({ return_code: 0, stdout: 'on tower\n' });
+  });
+
+  it('the green run after a fix earns the node its trust', async () => {
+    const made = project("if (!fs.existsSync('fixed') || fs.existsSync('red')) fail();");
+    await made.call('make check');
+    for (const edit of ['fixed', 'red']) {
+      writeTree(made.cwd, { [edit]: '' });
+      await made.call('make check');
+    }
+    expect(made.ran()).toEqual(['tower', 'desk', 'tower', 'tower']);
+  });
+
+  it('a pass outlives a change of a lockfile whose dependencies are sent from here', async () => {
+    const lockOf = (version: string) => ({
+      'package-lock.json': JSON.stringify({ version, lockfileVersion: 3, packages: {} }),
+    });
+    const made = project("if (fs.existsSync('red')) fail();", {
+      ...lockOf('1.0.0'),
+      'package.json': '{}',
+      '.gitignore': 'node_modules\n',
+      'node_modules/sums/index.js': '',
+    });
+    await made.call('make check');
+    writeTree(made.cwd, { ...lockOf('2.0.0'), red: '' });
+    await made.call('make check');
+    expect(made.ran()).toEqual(['tower', 'tower']);
   });
 
   it('a session is told of init once for all work trees, if the long checks of a new project fail twice', async () => {
@@ -340,13 +376,13 @@ describe('what is learned', () => {
   });
 });
 
-it('a check that fails with the same output on both machines stays here', async () => {
+it('a check that fails with the same output on both machines earns no trust', async () => {
   // These lines push the one that names the node far from the end.
   const made = project("fs.writeSync(1, 'a wrong sum\\n'.repeat(20)); fail();");
   await made.call('make check');
   writeTree(made.cwd, { edited: '' });
   await made.call('make check');
-  expect(made.ran()).toEqual(['tower', 'desk', 'desk']);
+  expect(made.ran()).toEqual(['tower', 'desk', 'tower', 'desk']);
 });
 
 describe('a repeat of a check whose failure has counted', () => {
@@ -551,6 +587,13 @@ describe('a part of a line that a node has passed', () => {
     });
   });
 
+  it('a red part runs once, however its runner is reached', async () => {
+    const made = await afterGreenSuite(RED);
+    writeTree(made.cwd, { Makefile: 'test:\n\t@./bin/pytest -ra\n' });
+    await made.call('CI=1 timeout 60 make -j2 test');
+    expect(made.ran()).toEqual(['tower', 'tower']);
+  });
+
   it('a red part of `run --auto` says only once how to run it here', async () => {
     const { options } = await afterGreenSuite(RED);
     const { stderr } = await desk.run(['run', '--auto', '--', PART], options);
@@ -592,7 +635,10 @@ describe('a part of a line that a node has passed', () => {
     const made = await afterGreenSuite(`if (node === 'tower') ${RED}`);
     await made.call(PART);
     await desk.must(['run', '--local', '--', PART], made.options);
-    expect(await made.call('bin/pytest -k other')).toMatchObject({ return_code: 0, attempts: 2 });
+    expect(await made.call('bin/pytest test_old.py')).toMatchObject({
+      return_code: 0,
+      attempts: 2,
+    });
   });
 
   it.each([

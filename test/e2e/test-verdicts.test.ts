@@ -137,10 +137,18 @@ describe('skipped tests', () => {
   });
 
   it("a suite's count covers no part on a node that has skipped more of that suite", async () => {
-    const { prints, run } = project(skips(3), skips(2));
+    const { cwd, prints, run } = project(skips(3), skips(2));
     await run();
     prints(skips(1), RED);
+    // This ends the avoidance of the node.
+    writeFileSync(join(cwd, 'Cargo.lock'), '');
     expect(await run('bin/pytest tests/test_a.py')).toMatchObject({ ...TWICE, return_code: 1 });
+  });
+
+  it('a node that skips a red test is avoided in each spelling of the check', async () => {
+    const { run } = project(skips(1), RED);
+    await run('make test');
+    expect(await run('bin/pytest -q tests/test_a.py')).toMatchObject(ONLY_HERE);
   });
 
   it('a pass whose skips are confirmed earns its node trust', async () => {

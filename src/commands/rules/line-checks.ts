@@ -5,12 +5,12 @@ import type { Command } from '../../protocol/jobs/job-spec.ts';
 import { durationMs, quoted, sumOf } from '../../util/index.ts';
 import { defaultClassLists } from './classes/class-lists.ts';
 import { workIn } from './classes/invocation-class.ts';
+import type { KnownCheck } from './known-check.ts';
 import { type Invocation, type Walk, walkCommand } from './shell/command-walk.ts';
 import { seeThroughWrappers } from './shell/inner-commands.ts';
 import { keepsShellPlain, startsProgram } from './shell/plain-shell.ts';
 import { parseShellLine, readWord } from './shell/shell-line.ts';
 import type { TestRun } from './test-summaries.ts';
-import type { TestSelection } from './test-selection.ts';
 
 /** With more, `withCodesNoted` could make a line too long for one argument. */
 const CHECKS_MAX = 64;
@@ -31,8 +31,8 @@ export interface LineChecks {
   readonly count: number;
   /** The sum of the limits that timeout(1) sets for the checks; Infinity if one has none. */
   readonly limitMs: number;
-  /** The tests that it runs, if those are known. Only an origin looks for them. */
-  readonly tests?: TestSelection | undefined;
+  /** What it runs, behind all scripts and recipes. Only an origin looks for that. */
+  readonly known?: readonly KnownCheck[] | undefined;
   /** Absent unless an origin has seen it call a test runner. */
   readonly testRun?: TestRun | undefined;
 }
@@ -197,7 +197,7 @@ function asCheck(node: SimpleCommand, around: Surroundings): Check[] {
 }
 
 /** Whether a part of a line may end with 0 although this child of it has failed. */
-function hidesCodeOf(node: SyntaxNode, child: SyntaxNode): boolean {
+export function hidesCodeOf(node: SyntaxNode, child: SyntaxNode): boolean {
   switch (node.type) {
     case 'Script':
     case 'CompoundList':

@@ -142,7 +142,7 @@ function namedWorkOf(call: Invocation, place: Place): NamedWork {
 }
 
 /** `-j8` and `-j 8` only say how many steps of a task may run at once. */
-const withoutJobs = (args: Invocation['args']): Invocation['args'] =>
+export const withoutJobs = (args: Invocation['args']): Invocation['args'] =>
   args.filter(
     ({ text }, at) => !/^-j\d*$/.test(text) && !(args[at - 1]?.text === '-j' && /^\d+$/.test(text)),
   );

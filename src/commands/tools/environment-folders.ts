@@ -38,28 +38,37 @@ export interface WayIntoEnvironment {
 }
 
 /**
- * Follows a program as the system does when it starts it. Null if it comes from no environment.
+ * Null if the program comes from no environment.
  * @param program a bare name, or an absolute path
  */
 export async function wayIntoEnvironment(
   program: string,
   search: ProgramSearch,
 ): Promise<WayIntoEnvironment | null> {
+  const { environment, steps } = await wayOfProgram(program, search);
+  return environment === null ? null : { folder: environment, steps };
+}
+
+/** Follows a program as the system does when it starts it, until it comes into an environment. */
+export async function wayOfProgram(
+  program: string,
+  search: ProgramSearch,
+): Promise<{ readonly environment: string | null; readonly steps: readonly Step[] }> {
   const steps: Step[] = [];
   for (let next: string | null = program; next !== null && steps.length < STEPS_MAX;) {
     const file = await fileOf(next, search);
-    if (file === null) return null;
+    if (file === null) break;
     steps.push({ program: next, file });
 
     const realFolder = await realPathOf(dirname(file));
     for (const bin of new Set([dirname(file), realFolder])) {
       if (basename(bin) === 'bin' && (await isEnvironment(dirname(bin), search.reader)))
-        return { folder: dirname(bin), steps };
+        return { environment: dirname(bin), steps };
     }
     const target = await whenThere(userFiles.readlink(file), UNREADABLE);
     next = target === null ? await interpreterOf(file) : resolve(realFolder, target);
   }
-  return null;
+  return { environment: null, steps };
 }
 
 export const isVirtualenv = (folder: string, reader: SmallFileReader): Promise<boolean> =>

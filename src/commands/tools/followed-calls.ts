@@ -53,17 +53,21 @@ interface Source {
   readonly folder?: string;
 }
 
-type FoundCall = Pick<ToolCall, 'invocation' | 'isGuess' | 'isOfTask' | 'caller' | 'directories'>;
+type FoundCall = Pick<
+  ToolCall,
+  'invocation' | 'isGuess' | 'isOfTask' | 'caller' | 'directories' | 'line'
+>;
 
 interface Followed extends Omit<Recipes, 'lines' | 'guessed' | 'ofTasks'> {
   readonly calls: readonly FoundCall[];
   readonly changes: readonly NamedFile[];
   readonly course?: ToolCall['course'];
+  readonly flowFor?: ToolCall['heededFlow'];
 }
 
 interface FollowedSource extends Followed {
   /** Few commands need it, so it is arranged on demand. */
-  readonly flowFor: (subcommand: string | undefined) => Flow;
+  readonly flowFor: (subcommand: string | undefined, exists?: (target: string) => boolean) => Flow;
 }
 
 /**
@@ -167,6 +171,7 @@ const withFindings = (call: ToolCall, followed: Followed): ToolCall => ({
   isRead: followed.calls.some(({ isGuess }) => isGuess !== true),
   changes: followed.changes,
   course: followed.course,
+  heededFlow: followed.flowFor,
   goalKinds: followed.goalKinds,
   reachedTasks: followed.reachedTasks,
   usedVariables: new Set([...call.usedVariables, ...followed.usedVariables]),
@@ -301,13 +306,15 @@ function walkSource(
     isWhole:
       recipes.isWhole &&
       !walks.some((walk) => walk.isOfTask && (walk.hasSyntaxError || walk.hasHitLimit)),
-    calls: walks.flatMap(({ invocations, isGuess, isOfTask }) =>
-      invocations.map((invocation) => ({ invocation, isGuess, isOfTask })),
+    calls: walks.flatMap(({ invocations, isGuess, isOfTask, course }) =>
+      invocations.map((invocation) => ({ invocation, isGuess, isOfTask, line: course })),
     ),
     changes: walks.flatMap((walk) => needsOf(walk).files.filter(isChange)),
     course: goals === null ? walks[0]?.course : undefined,
-    flowFor: (subcommand) =>
-      makefile ? flowOfMakefile(makefile, (line) => flowOf(line)) : flowOf(text, subcommand),
+    flowFor: (subcommand, exists) =>
+      makefile
+        ? flowOfMakefile(makefile, (line) => flowOf(line), exists)
+        : flowOf(text, subcommand),
   };
 }
 

@@ -15,6 +15,17 @@ export async function existingAmong(
   return paths.filter((_, at) => exist[at]);
 }
 
+/** The nearest folder at or above this one that has a file or folder of this name. */
+export async function nearestWith(
+  name: string,
+  folder: string,
+  reader: SmallFileReader,
+): Promise<string | null> {
+  for (const here of withParents(folder).slice(0, LEVELS_UP_MAX))
+    if (await reader.exists(join(here, name))) return here;
+  return null;
+}
+
 /** The scripts of the nearest package.json at or above `folder`, by name. */
 export async function readScripts(
   folder: string,

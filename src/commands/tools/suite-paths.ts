@@ -1,29 +1,29 @@
-// vitest and jest only look for a path among the files of their suite. pytest, Go and Cargo also run a
-// path or target that their suite leaves out, and a pass of the suite says nothing about such a one.
+// Tells which tests of which package a runner's paths choose. vitest and jest only look for a path among
+// the files of their suite. The others also run a path or target that their suite leaves out, and a pass
+// of the suite says nothing about such a one.
 import { basename, dirname, join, relative, resolve } from 'node:path';
 import { PYTEST_INI } from '../../toolchains/python.ts';
 import type { SmallFileReader } from '../../platform/files/small-file-reader.ts';
 import { withParents } from '../../platform/files/with-parents.ts';
-import { holdsPath, matchesPath, pathPattern, wordsIn } from '../../util/index.ts';
-import type { ClassLists } from '../rules/classes/class-lists.ts';
-import type { Invocation } from '../rules/shell/command-walk.ts';
-import {
-  fileOf,
-  type RunnerCall,
-  runnerCallOf,
-  selectionOf,
-  type TestSelection,
-} from '../rules/test-selection.ts';
-import { readScripts } from './project-files.ts';
-import { type Caller, directoryOf } from './tool-calls.ts';
+import { holdsPath, itemsBefore, matchesPath, pathPattern, wordsIn } from '../../util/index.ts';
+import { ALL_TESTS, type TestPath, WHOLE_PACKAGE } from '../rules/known-check.ts';
+import { fileOf, type RunnerWords } from '../rules/test-selection.ts';
+import { nearestWith } from './project-files.ts';
 
 /** `./...` leaves out `vendor`, `testdata`, and folders that begin with a dot or an underscore. */
-const GO_PACKAGE = /^\.(?:\/(?![._]|vendor\b|testdata\b)[\w-]+)*(?:\/|\/\.\.\.)?$/;
+const IN_GO_SUITE = /^(?:(?![._]|vendor\b|testdata\b)[\w.-]+(?:\/|$))*$/;
 /** `cargo test` runs no tests of examples and benchmarks. */
 const TESTED_TARGET = /^--(?:lib|doc|bins?|tests?)\b/;
-/** A manifest may leave a target out, and so may that of a workspace's member, which is not read. */
-const MAY_LEAVE_OUT_TARGETS = /test["']?\s*=\s*false|\[workspace\b/;
-const OTHER_PACKAGE = /^(?:-p|--(?:package|workspace|all$|manifest-path))/;
+/** These have no test in common. */
+const SINGLE_TARGET = /^--(?:lib$|doc$|bin |test )/;
+const NAMED_CRATE = /^(?:-p|--package) /;
+const ALL_CRATES = /^--(?:workspace|all)$/;
+/** Stands for the `default-members` of a workspace. */
+const DEFAULT_CRATES = '(default)';
+const MEMBERS_MAX = 64;
+/** The files that `node --test` finds by itself. */
+const IN_NODE_SUITE = /(?:(?:^|\/)(?:test\/.*|test|test-[^/]*)|[._-]test)\.[cm]?[jt]s$/;
+const GLOB = /[*?[]/;
 /** With these options, pytest runs in another folder or has other settings than those read here. */
 const OTHER_SETTINGS = /^(?:-[Cco]|--(?:directory|config-file|override-ini|rootdir))/;
 const NAMES_TESTS = /[\s"']-k/;
@@ -37,102 +37,227 @@ const DEFAULT_PYTHON_FILES = wordsIn('test_*.py *_test.py');
 /** The pass of a deeper folder covers no paths. */
 const FOLDER_DEPTH_MAX = 12;
 
-/** Undefined if the line starts no test runner whose words are known. */
-export async function testSelectionOf(
-  invocations: readonly Invocation[],
-  { cwd, reader }: Pick<Caller, 'reader'> & { readonly cwd: string },
-  lists: ClassLists,
-): Promise<TestSelection | undefined> {
-  const found = runnerCallOf(invocations, lists, (one) => relative(cwd, directoryOf(one, cwd)));
-  if (found === null) return undefined;
-
-  const folder = directoryOf(found.call, cwd);
-  const fitsScript = found.aroundInScript !== null && (await hasPlainTestScript(folder, reader));
-  const call = fitsScript ? found : { ...found, aroundInScript: null };
-  if (call.runner === 'pytest') return pytestSelectionOf(call, folder, reader);
-  if (call.runner === 'cargo') {
-    const testsAll = await testsAllTargets(call, folder, reader);
-    return selectionOf(call, (target) => testsAll && TESTED_TARGET.test(target));
-  }
-  if (call.runner === 'go') {
-    const patternsOf = (path: string) => foldersDownTo(path, folder).map((one) => `${one}/...`);
-    return selectionOf(call, (path) => GO_PACKAGE.test(path), patternsOf);
-  }
-  return selectionOf(
-    call,
-    () => true,
-    (filter) => foldersOfFilter(filter, folder),
-  );
+interface Selected {
+  /** The folder of the package. */
+  readonly top: string;
+  readonly paths: readonly TestPath[];
+  readonly extras?: readonly string[];
 }
 
-/** A script such as `vitest run || true` passes whatever its tests do. */
-async function hasPlainTestScript(folder: string, reader: SmallFileReader): Promise<boolean> {
-  if (!(await reader.exists(join(folder, 'package.json')))) return false;
-  return /^(?:[^;&|\n]|&&)+$/.test((await readScripts(folder, reader))['test'] ?? '');
-}
+type Selector = (words: RunnerWords, folder: string, reader: SmallFileReader) => Promise<Selected>;
 
-async function testsAllTargets(
-  { args }: RunnerCall,
+const SELECTORS: Readonly<Record<string, Selector>> = {
+  pytest: selectedByPytest,
+  go: selectedByGo,
+  cargo: selectedByCargo,
+  node: selectedByNode,
+  // jest looks upwards for its package, and vitest stays where it is.
+  jest: async (words, folder, reader) =>
+    selectedByFilters(words, (await nearestWith('package.json', folder, reader)) ?? folder, reader),
+  vitest: selectedByFilters,
+};
+
+/** @param folder where the runner starts */
+export async function selectedIn(
+  runner: string,
+  words: RunnerWords,
   folder: string,
   reader: SmallFileReader,
-): Promise<boolean> {
-  if (args.some((word) => OTHER_PACKAGE.test(word))) return false;
-  const manifest = (await reader.text(join(folder, 'Cargo.toml'))) ?? '';
-  return manifest !== '' && !MAY_LEAVE_OUT_TARGETS.test(manifest);
+): Promise<Required<Selected> | null> {
+  const selected = await SELECTORS[runner]?.(words, folder, reader);
+  return selected === undefined ? null : { extras: words.extras, ...selected };
 }
 
-/** For `a/b`, these are `.`, `./a` and `./a/b`. There are none for a path outside of the folder. */
-function foldersDownTo(named: string, folder: string): string[] {
-  const path = resolve(folder, named);
-  if (!holdsPath(folder, path)) return [];
-  const names = ['.', ...relative(folder, path).split('/', FOLDER_DEPTH_MAX).filter(Boolean)];
-  return names.map((_, at) => names.slice(0, at + 1).join('/'));
+/** For `a/b`, these are the whole package, `a` and `a/b`. A path outside of the package has no folders. */
+function scopesDownTo(path: string): string[] {
+  const names = path.startsWith('..') ? [] : path.split('/', FOLDER_DEPTH_MAX).filter(Boolean);
+  const plain = itemsBefore(names, (name) => GLOB.test(name));
+  return [WHOLE_PACKAGE, ...plain.map((_, at) => plain.slice(0, at + 1).join('/'))];
 }
 
-/** A pass is stored under its words as they were typed. */
-const spellingsOf = (folder: string): string[] =>
-  [folder, join(folder)].flatMap((one) => [one, `${one}/`]);
+/** Nothing is known to include it, and it may overlap with anything. */
+const unplaced = (own: string): TestPath => ({ ...ALL_TESTS, own });
+
+async function selectedByGo(
+  { paths }: RunnerWords,
+  folder: string,
+  reader: SmallFileReader,
+): Promise<Selected> {
+  const top = (await nearestWith('go.mod', folder, reader)) ?? folder;
+  const pathOf = (word: string): TestPath => {
+    if (!/^\.\.?(?:\/|$)/.test(word) || word.endsWith('.go')) return unplaced(`${folder} ${word}`);
+    const named = relative(top, resolve(folder, word.replace(/\/\.\.\.$/, '')));
+    // A folder stands for all packages in it, so one package needs a scope of its own.
+    const own = word.endsWith('/...') ? named : `${named}/.`;
+    const scopes = scopesDownTo(named);
+    return { own, within: IN_GO_SUITE.test(named) ? scopes : [], place: [...scopes, own] };
+  };
+  return { top, paths: (paths.length === 0 ? ['.'] : paths).map(pathOf) };
+}
 
 /**
  * vitest and jest search all paths for a word, so `test` finds more than the folder `test/` has. So
  * does `src/a|b`, which jest reads as a regular expression.
  */
-function foldersOfFilter(filter: string, folder: string): string[] {
-  if (filter.includes('|')) return [];
-  return foldersDownTo(filter.slice(0, filter.lastIndexOf('/') + 1), folder).flatMap(spellingsOf);
-}
-
-async function pytestSelectionOf(
-  call: RunnerCall,
+async function selectedByFilters(
+  { paths }: RunnerWords,
   folder: string,
   reader: SmallFileReader,
-): Promise<TestSelection | undefined> {
-  const words = [...call.around, ...call.args];
-  if (words.some((word) => OTHER_SETTINGS.test(word))) return selectionOf(call, () => false);
-
-  const settings = await pytestSettingsAt(folder, reader);
-  // A `-k` on the line replaces that of the settings, and may bring back tests that it left out.
-  if (NAMES_TESTS.test(settings.text)) return undefined;
-
-  const paths = call.args.map((word) => resolve(folder, fileOf(word)));
-  const ignoring = await foldersWithCollectIgnore(paths, reader);
-  const isInSuite = (named: string): boolean => {
-    const path = resolve(folder, named);
-    const isIgnored = ignoring.some((one) => holdsPath(one, dirname(path)));
-    return holdsPath(folder, path) && !isIgnored && isCollected(path, settings, words);
+): Promise<Selected> {
+  const top = (await nearestWith('package.json', folder, reader)) ?? folder;
+  const pathOf = async (word: string): Promise<TestPath> => {
+    if (word.includes('|')) return { ...unplaced(word), within: [WHOLE_PACKAGE] };
+    const filter = word.replace(/^--\w+[= ]/, '');
+    const named = relative(top, resolve(folder, filter));
+    const file = named.replace(/:\d+$/, '');
+    const own = filter.endsWith('/') && named !== '' ? `${named}/` : named;
+    const folders = scopesDownTo(own.slice(0, own.lastIndexOf('/') + 1));
+    return {
+      own,
+      within: [file, ...folders.flatMap((one) => [one, `${one}/`])],
+      place: (await reader.exists(join(top, file))) ? scopesDownTo(file) : [WHOLE_PACKAGE],
+    };
   };
-
-  // pytest takes the settings that are nearest to its paths, so `pytest api` has had those of `api`.
-  const nearest = await Promise.all(paths.map((path) => pytestSettingsAt(path, reader)));
-  return selectionOf(call, isInSuite, (named) => {
-    const path = resolve(folder, named);
-    const own = nearest[paths.indexOf(path)];
-    const isLeftOut = own?.text && (NAMES_TESTS.test(own.text) || !isCollected(path, own, words));
-    return isLeftOut ? [] : foldersDownTo(path, folder).flatMap(spellingsOf);
-  });
+  return { top, paths: await Promise.all((paths.length === 0 ? ['./'] : paths).map(pathOf)) };
 }
 
-/** Whether pytest finds the path by itself, with these settings and these words on its line. */
+async function selectedByNode(
+  { paths }: RunnerWords,
+  folder: string,
+  reader: SmallFileReader,
+): Promise<Selected> {
+  const top = (await nearestWith('package.json', folder, reader)) ?? folder;
+  const pathOf = (word: string): TestPath => {
+    const own = relative(top, resolve(folder, word));
+    const place = scopesDownTo(own);
+    const isFound = word === '.' || (IN_NODE_SUITE.test(own) && !own.includes('node_modules/'));
+    const suites = isFound && !own.startsWith('..') ? [WHOLE_PACKAGE] : [];
+    return { own, place, within: [...suites, ...globsThatFit(own)] };
+  };
+  return { top, paths: (paths.length === 0 ? ['.'] : paths).map(pathOf) };
+}
+
+/** The track record has only hashes, so the usual globs for a file are spelled out. */
+function globsThatFit(file: string): string[] {
+  const name = basename(file);
+  const endings = [...name.matchAll(/[._-]/g)].map(({ index }) => `*${name.slice(index)}`);
+  const deep = scopesDownTo(dirname(file)).map((folder) => join(folder, '**'));
+  return [dirname(file), ...deep].flatMap((start) => endings.map((end) => join(start, end)));
+}
+
+async function selectedByCargo(
+  words: RunnerWords,
+  folder: string,
+  reader: SmallFileReader,
+): Promise<Selected> {
+  const manifestIn = async (at: string) => (await reader.text(join(at, 'Cargo.toml'))) ?? '';
+  const above = withParents(folder);
+  const manifests = await Promise.all(above.map(manifestIn));
+  const nearest = manifests.find((text) => text !== '') ?? '';
+  const root = manifests.find((text) => /^\[workspace\b/m.test(text)) ?? nearest;
+  const top = above[manifests.indexOf(root)] ?? folder;
+
+  const options = words.paths.map((option) => option.replace('=', ' '));
+  const named = options.filter((one) => NAMED_CRATE.test(one));
+  const targets = options.filter((one) => !named.includes(one) && !ALL_CRATES.test(one));
+  const isOfAll = options.some((one) => ALL_CRATES.test(one));
+  const crates =
+    named.length > 0 && !isOfAll
+      ? named.map((one) => one.replace(NAMED_CRATE, ''))
+      : [crateWithoutName(nearest, isOfAll && /^\[workspace\b/m.test(root))];
+
+  const members = targets.length === 0 ? [] : await membersOf(top, root, reader);
+  const texts = [root, nearest, ...(await Promise.all(members.map(manifestIn)))];
+  const isTested = (target: string): boolean => {
+    const leavesOut = target === '--doc' ? /doctest["']?\s*=\s*false/ : /\btest["']?\s*=\s*false/;
+    const isRead = root !== '' && !words.others.some((one) => one.startsWith('--manifest-path'));
+    return isRead && TESTED_TARGET.test(target) && !texts.some((text) => leavesOut.test(text));
+  };
+
+  const pathsIn = (crate: string): TestPath[] => {
+    const place = scopesDownTo(crate === DEFAULT_CRATES ? WHOLE_PACKAGE : crate);
+    if (targets.length === 0) return [{ own: crate, within: [WHOLE_PACKAGE], place }];
+    return targets.map((target) => {
+      const own = `${crate} ${target}`;
+      const suites = isTested(target) ? [WHOLE_PACKAGE, crate] : [];
+      const isApart = place.length > 1 && SINGLE_TARGET.test(target);
+      const within = [...suites, `${WHOLE_PACKAGE} ${target}`];
+      return { own, within, place: isApart ? [...place, own] : place };
+    });
+  };
+  return { top, paths: crates.flatMap(pathsIn) };
+}
+
+/** The scope that Cargo tests without `-p`, by the nearest manifest. */
+function crateWithoutName(manifest: string, isOfAll: boolean): string {
+  if (isOfAll) return WHOLE_PACKAGE;
+  if (/^default-members\b/m.test(manifest)) return DEFAULT_CRATES;
+  const [, fields = ''] = manifest.split(/^\[package\]/m);
+  return /^name\s*=\s*["']([\w-]+)/m.exec(fields)?.[1] ?? WHOLE_PACKAGE;
+}
+
+async function membersOf(top: string, manifest: string, reader: SmallFileReader) {
+  const listed = (listIn(manifest, 'members') ?? []).map(async (member) => {
+    if (!GLOB.test(basename(member))) return [join(top, member)];
+    const parent = join(top, dirname(member));
+    return (await reader.names(parent)).map((name) => join(parent, name));
+  });
+  return (await Promise.all(listed)).flat().slice(0, MEMBERS_MAX);
+}
+
+async function selectedByPytest(
+  { paths, others, names, extras }: RunnerWords,
+  folder: string,
+  reader: SmallFileReader,
+): Promise<Selected> {
+  const settings = await pytestSettingsAt(folder, reader);
+  const { top, text } = settings;
+  const listed = listIn(text, 'testpaths') ?? [];
+  const testPaths = (listed.length === 0 ? ['.'] : listed).map((one) => resolve(top, one));
+  const hasOtherSettings = others.some((word) => OTHER_SETTINGS.test(word));
+  // With `testpaths`, `pytest .` runs more than `pytest` does.
+  const scopeOf = (path: string): string => relative(top, path) || '.';
+
+  const pathOf = async (word: string): Promise<TestPath> => {
+    const file = resolve(folder, fileOf(word));
+    const tests = word.slice(fileOf(word).length);
+    const own = scopeOf(file) + tests;
+    const ofFile = [...tests.matchAll(/::|\[/g)].map(
+      ({ index }) => scopeOf(file) + tests.slice(0, index),
+    );
+    const place = scopesDownTo(relative(top, file));
+    const isPlain = holdsPath(top, file) && !hasOtherSettings && !GLOB.test(dirname(own));
+    if (!isPlain || !isCollected(file, settings, others)) return { own, within: ofFile, place };
+
+    // pytest takes the settings that are nearest to its paths, so `pytest api` has had those of `api`.
+    const nearest = await pytestSettingsAt(file, reader);
+    const isLeftOut =
+      nearest.top !== top &&
+      nearest.text !== '' &&
+      (NAMES_TESTS.test(nearest.text) || !isCollected(file, nearest, others));
+    const folders = isLeftOut ? [] : ['.', ...place.slice(1)];
+    const suites = testPaths.some((one) => holdsPath(one, file)) ? [WHOLE_PACKAGE] : [];
+    const path = { own, within: [...ofFile, ...folders, ...suites], place };
+    if (!(await mayBeIgnoredByConftest(file, reader))) return path;
+
+    const isFile = file.endsWith('.py');
+    const doubted = scopeOf(isFile ? dirname(file) : file);
+    return { ...path, doubtedFolder: { path: doubted, isSettledByPass: isFile } };
+  };
+
+  const [only, ...more] = testPaths.map(scopeOf);
+  const isLikeFolder = only !== undefined && more.length === 0 && !hasOtherSettings;
+  const suite = { ...ALL_TESTS, within: isLikeFolder ? [only] : [] };
+  const named = paths.length === 0 && folder !== top ? ['.'] : paths;
+  return {
+    top,
+    paths: named.length === 0 ? [suite] : await Promise.all(named.map(pathOf)),
+    // A `-k` on the line replaces that of the settings, and may bring back tests that it left out.
+    extras: NAMES_TESTS.test(text) ? [...extras, ...names] : extras,
+  };
+}
+
+/** Whether pytest finds the path in a folder that it searches, with these settings and these words on its line. */
 function isCollected(path: string, { top, text }: PytestSettings, words: string[]): boolean {
   const options = `${text.replaceAll(IGNORE_IN_LIST, '--ignore=')} ${words.join(' ')}`;
   if (UNREAD_IGNORE.test(options)) return false;
@@ -146,23 +271,17 @@ function isCollected(path: string, { top, text }: PytestSettings, words: string[
   if (fitsAny(listIn(text, 'norecursedirs') ?? DEFAULT_NORECURSEDIRS, folders)) return false;
 
   const fileGlobs = listIn(text, 'python_files') ?? DEFAULT_PYTHON_FILES;
-  if (basename(path).includes('.') && !fitsAny(fileGlobs, names)) return false;
-
-  const testPaths = listIn(text, 'testpaths') ?? [];
-  return testPaths.length === 0 || testPaths.some((one) => holdsPath(resolve(top, one), path));
+  return below === '' || !basename(path).includes('.') || fitsAny(fileGlobs, names);
 }
 
 const fitsAny = (globs: readonly string[], names: readonly string[]): boolean =>
   globs.some((glob) => matchesPath(pathPattern(join('**', glob, '.'), true), names));
 
-/** Those above the paths whose `conftest.py` leaves out something. Only Python could tell what. */
-async function foldersWithCollectIgnore(
-  paths: readonly string[],
-  reader: SmallFileReader,
-): Promise<string[]> {
-  const folders = [...new Set(paths.flatMap((path) => withParents(dirname(path))))];
-  const texts = await Promise.all(folders.map((one) => reader.text(join(one, 'conftest.py'))));
-  return folders.filter((_, at) => /collect_ignore|pytest_ignore_collect/.test(texts[at] ?? ''));
+/** Whether a `conftest.py` above the path leaves out something. Only Python could tell what. */
+async function mayBeIgnoredByConftest(path: string, reader: SmallFileReader): Promise<boolean> {
+  const files = withParents(dirname(path)).map((folder) => join(folder, 'conftest.py'));
+  const texts = await Promise.all(files.map((file) => reader.text(file)));
+  return texts.some((text) => /collect_ignore|pytest_ignore_collect/.test(text ?? ''));
 }
 
 interface PytestSettings {
@@ -178,7 +297,8 @@ async function pytestSettingsAt(folder: string, reader: SmallFileReader): Promis
       if (start >= 0) return { top, text: text.slice(start) };
     }
   }
-  return { top: folder, text: '' };
+  const project = await nearestWith('pyproject.toml', folder, reader);
+  return { top: project ?? (await nearestWith('.git', folder, reader)) ?? folder, text: '' };
 }
 
 /** The items of a list as TOML writes it, or as an INI file does on indented lines. */

@@ -6,6 +6,7 @@ import type { Facts } from '../../protocol/mesh/facts.ts';
 import { operandsOf } from '../rules/operands.ts';
 import type { Variables } from '../../util/index.ts';
 import type { SeenCall } from '../rules/classes/engine-use.ts';
+import type { Flow } from '../rules/flow.ts';
 import type { NamedFile } from '../rules/line-needs.ts';
 import { type Recipes, splitMakeOption } from '../rules/recipes/recipes.ts';
 import type { Invocation, Step } from '../rules/shell/command-walk.ts';
@@ -38,6 +39,15 @@ export interface ToolCall extends SeenCall, Pick<Invocation, 'name' | 'program'>
   readonly isReadWhole?: boolean;
   /** For a shell script: where in its branches each call stands. */
   readonly course?: Step | undefined;
+  /** The line of a makefile or script in which it stands. */
+  readonly line?: Step | undefined;
+  /**
+   * For make or a script: its flow without the recipes that make may skip, or whose failure it ignores.
+   * @param exists whether there is a file of a target's name
+   */
+  readonly heededFlow?:
+    | ((subcommand: string | undefined, exists: (target: string) => boolean) => Flow)
+    | undefined;
   /** For make: what its makefile says of the goals. */
   readonly goalKinds?: Recipes['goalKinds'];
   readonly reachedTasks?: Recipes['reachedTasks'];

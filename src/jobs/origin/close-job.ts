@@ -10,7 +10,7 @@ import type { AttemptPlace, JobResult } from '../rules/scheduling/origin-job.ts'
 import type { Verdict } from '../verdict/facts.ts';
 import { type ActiveJob, dropAttempt, hadPipedInput, trackedOf } from './active-job.ts';
 import { type EndedResult, itemOf } from './groups.ts';
-import { outcomeOfTry } from './job-tries.ts';
+import { hasPassedLine, outcomeOfTry } from './job-tries.ts';
 import { judgeExit, learn } from './job-verdict.ts';
 import { placeEntryOf } from './journal/entry-conversion.ts';
 import { takeLateResultNotices } from './late-ends.ts';
@@ -59,15 +59,11 @@ export function closeJob(
 }
 
 /** A build that its node has not passed before has begun without a cache there. */
-function isFirstComparedBuild(
-  { track }: SharedState,
-  active: ActiveJob,
-  result: JobResult,
-): boolean {
+function isFirstComparedBuild(shared: SharedState, active: ActiveJob, result: JobResult): boolean {
   const { spec, prepared } = active;
   if (!spec.compared || result.kind !== 'ended') return false;
   const builds = prepared === null || prepared.aim === 'products' || prepared.compiles === true;
-  return builds && !track.hasPassedOn(trackedOf(active), result.place.node, prepared?.lockfiles);
+  return builds && !hasPassedLine(shared, active, result.place.node);
 }
 
 /** Writes the records of a group's items, and tells the client. An item keeps its first record. */

@@ -75,6 +75,21 @@ const isJudgedByOutput = ({ attempt, prepared }: ActiveJob): boolean =>
 const isDiskNearlyFull = ({ origin }: SharedState, node: NodeId): boolean =>
   nodesWithFullDisk(origin.candidates()).includes(node);
 
+export const hasPassedLine = ({ track }: SharedState, active: ActiveJob, node: NodeId): boolean =>
+  track.hasPassedOn(trackedOf(active), node, active.prepared?.lockfilesOn?.(node));
+
+/** Each item of `map` has to pass for itself. A single call of an MCP tool has a batch id, too. */
+const isItemOfMap = ({ spec }: ActiveJob): boolean =>
+  spec.batch !== undefined && spec.target.kind === 'any';
+
+function isDoubtedForConftest({ track }: SharedState, active: ActiveJob, node: NodeId): boolean {
+  const hasPassed = (isDoubtHeeded: boolean): boolean =>
+    track.hasPassedChecksOn(trackedOf(active), node, active.prepared?.lockfilesOn?.(node), {
+      isDoubtHeeded,
+    });
+  return !isItemOfMap(active) && hasPassed(false) && !hasPassed(true);
+}
+
 /**
  * Notes whether an attempt is a first try, and makes its stdout wait if it must. Call this before its
  * streams are opened.
@@ -92,12 +107,11 @@ export function beginTry(
   if (!mayRunHereAgain(shared, active, node)) return;
 
   streams?.keepStdin();
-  const tracked = trackedOf(active);
   const beganOnFullDisk = isDiskNearlyFull(shared, node);
   const wasLinkPending = scheduledStageOf(active)?.tree?.isLinkPending === true;
   // Such an attempt may fail although its node has passed the command before.
   const isHampered = beganOnFullDisk || wasLinkPending;
-  const isPassedLine = !isHampered && shared.track.hasPassedOn(tracked, node, prepared?.lockfiles);
+  const isPassedLine = !isHampered && hasPassedLine(shared, active, node);
   if (isPassedLine && !isJudgedByOutput(active)) return;
 
   const trust = isPassedLine || isHampered ? null : reasonToTrust(shared, active, node);
@@ -132,17 +146,18 @@ function reasonToTrust(
   // An earlier daemon may have read a sign of lack in the output.
   if (prepared === null || isFromEarlierDaemon(active)) return null;
 
-  const { lockfiles = '', harmlessVariables = [] } = prepared;
+  const { harmlessVariables = [] } = prepared;
+  const lockfiles = prepared.lockfilesOn?.(node) ?? '';
   const tracked = trackedOf(active);
-  if (track.hasPassedWholeOn(tracked, node, lockfiles)) {
+  if (!isItemOfMap(active) && track.hasPassedChecksOn(tracked, node, lockfiles)) {
     // Behind a shim, `RUN_E2E=1` is not on the line, and may turn on tests that the suite skipped.
-    const newVariables = track.variablesNewToWholes(
+    const newVariables = track.variablesNewToChecks(
       tracked,
       node,
       lockfiles,
       attempt?.sent?.names ?? [],
     );
-    return newVariables.every((name) => harmlessVariables.includes(name)) ? 'part' : null;
+    return newVariables.every((name) => harmlessVariables.includes(name)) ? 'check' : null;
   }
   return prepared.aim === 'verdict' && track.trustsWithoutPass(tracked, node) ? 'setting' : null;
 }
@@ -362,6 +377,10 @@ export function queueSecondTry(
     failed,
     variables: attempt?.sent?.names ?? [],
     mayAwaitOwnModule,
+    isDoubtedForConftest: isDoubtedForConftest(shared, active, failed.node),
+    // A scan after each failed item would slow a batch down.
+    mayLeaveAfterEdit:
+      !isItemOfBatch(active.spec) && !shared.triesByHand.hasFailedOnBoth(trackedOf(active)),
     signs,
     first: made && { made, output: output && { skipped: output.skipped } },
     leftMs: Number.isSafeInteger(leftMs) ? leftMs : undefined,

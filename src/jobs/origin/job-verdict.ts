@@ -144,18 +144,27 @@ function hasItemRunHere(shared: SharedState, { spec }: ActiveJob): boolean {
   );
 }
 
-export function learn({ track }: SharedState, active: ActiveJob, lesson: Lesson): void {
+export function learn(
+  { track, triesByHand }: SharedState,
+  active: ActiveJob,
+  lesson: Lesson,
+): void {
   const line = trackedOf(active);
   switch (lesson.kind) {
-    case 'pass':
-      return track.notePass(line, lesson.node, lesson.lockfiles, lesson.variables);
+    case 'pass': {
+      const lockfiles = active.prepared?.lockfilesOn?.(lesson.node);
+      return track.notePass(line, lesson.node, lockfiles, lesson.variables);
+    }
     case 'wrong failure':
       return track.noteWrongFailure(line, lesson.node, lesson.lockfiles);
     case 'more skips':
       return track.noteWrongFailure(line, lesson.node, lesson.lockfiles, { hasSkipped: true });
     case 'failure on full disk':
       return track.noteFailureOnFullDisk(line, lesson.node, lesson.lockfiles);
+    case 'first failure here':
+      return triesByHand.onFailedOnBoth(line);
     case 'failure here':
+      triesByHand.forget(line);
       return track.noteFailureHere(line);
     case 'confirming try':
       // Only the job's record keeps this, as `confirms_failure`.

@@ -114,8 +114,8 @@ export interface OriginServiceOptions extends ThisNode {
     TrackStore,
     | 'isRuleOn'
     | 'hasPassedOn'
-    | 'hasPassedWholeOn'
-    | 'variablesNewToWholes'
+    | 'hasPassedChecksOn'
+    | 'variablesNewToChecks'
     | 'trustsWithoutPass'
     | 'hashOfLockfiles'
     | 'skipsHere'
@@ -135,7 +135,12 @@ export interface OriginServiceOptions extends ThisNode {
   >;
   readonly triesByHand: Pick<
     TriesByHand,
-    'onFailedThere' | 'onBeginsHere' | 'onEndedHere' | 'forget'
+    | 'onFailedThere'
+    | 'onBeginsHere'
+    | 'onEndedHere'
+    | 'forget'
+    | 'hasFailedOnBoth'
+    | 'onFailedOnBoth'
   >;
   readonly environments: Pick<EnvironmentFilter, 'forNode' | 'noteLogin'>;
   readonly ports: Pick<PortService, 'held' | 'servers'> & {

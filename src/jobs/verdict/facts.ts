@@ -41,6 +41,10 @@ export interface SecondTry {
   readonly variables?: readonly string[];
   /** The first try would have counted but for a missing module, which may not be written yet. */
   readonly mayAwaitOwnModule?: boolean;
+  /** The node's pass of the suite would have held for the first try, but for a `conftest.py`. */
+  readonly isDoubtedForConftest?: boolean;
+  /** If this try fails too, the next run after an edit is a first try again. */
+  readonly mayLeaveAfterEdit?: boolean;
   /** The signs of lack in the first try's output, if its failure might have counted without them. */
   readonly signs?: SignsOfLack | undefined;
   /** Set if the two are to be compared. */
@@ -123,9 +127,9 @@ interface OnNode {
 
 /** An entry for the line's track record. `learn` of `origin/job-verdict.ts` makes it. */
 export type Lesson =
-  | ({ readonly kind: 'pass'; readonly variables: readonly string[] } & OnNode)
+  | { readonly kind: 'pass'; readonly node: NodeId; readonly variables: readonly string[] }
   | ({ readonly kind: 'wrong failure' | 'more skips' | 'failure on full disk' } & OnNode)
-  | { readonly kind: 'failure here' | 'confirming try' }
+  | { readonly kind: 'first failure here' | 'failure here' | 'confirming try' }
   | { readonly kind: 'agreement'; readonly node: NodeId; readonly paths: readonly string[] }
   | { readonly kind: 'mark'; readonly why: string }
   | { readonly kind: 'skips here'; readonly count: number; readonly isComplete: boolean }

@@ -7,7 +7,7 @@ import { hasPassed, type Outcome } from '../../protocol/jobs/jobs.ts';
 import type { FailedTry } from '../../protocol/jobs/journal-entries.ts';
 import { hasFailedByItself, isCutOff } from '../rules/tries/first-try.ts';
 import { isPlainFailure, signsOfTestedCode } from '../rules/tries/signs-of-lack.ts';
-import { leftOutText } from '../rules/tries/try-texts.ts';
+import { conftestText, leftOutText } from '../rules/tries/try-texts.ts';
 import { compareRuns } from './compare-runs.ts';
 import type { AttemptEnd, Findings, Learned, Lesson, SecondTry } from './facts.ts';
 import { skippedIn } from './test-results.ts';
@@ -52,7 +52,11 @@ export function whatBothTriesTeach(
   // A cut-off try neither earns its node trust nor speaks against it, since a pass, too, may be cut
   // off on one machine only. A line that is cut off on both would run twice for ever.
   const areBothCutOff = isCutOff(first) && isCutOff(end.outcome) && first.mishap === undefined;
-  if (shown === 'fails here too' || areBothCutOff) return failsHereToo(end, second, findings);
+  if (shown === 'fails here too' || areBothCutOff) {
+    const { lessons, notices } = failsHereToo(end, second, findings);
+    const onCause = second.isDoubtedForConftest === true ? `. ${conftestText(name)}` : '';
+    return { lessons, notices: notices.map((text) => text + onCause) };
+  }
 
   // Nothing else tells the client of the failure.
   if (shown === 'cut short' && findings.hasFirstEnding === true) {
@@ -91,7 +95,7 @@ export function whatOutcomesShow(
 
 function failsHereToo(
   { line, root }: AttemptEnd,
-  { failed, mayAwaitOwnModule, signs }: SecondTry,
+  { failed, mayAwaitOwnModule, mayLeaveAfterEdit, signs }: SecondTry,
   { output }: Findings,
 ): Learned {
   const hashes = signs && output ? signsOfTestedCode(signs, output.signs, root) : [];
@@ -108,8 +112,12 @@ function failsHereToo(
   const lessons: Lesson[] = wasAvoidable ? [{ kind: 'confirming try' }] : [];
   if (mayAwaitOwnModule === true) return onlyRerunCounts(failed, ...lessons);
 
-  const text = `${failureText(failed)} and then here too, so this is the local result. It runs locally until it passes`;
-  return told(failed, text, ...lessons, { kind: 'failure here' });
+  const text = `${failureText(failed)} and then here too, so this is the local result`;
+  return mayLeaveAfterEdit === true
+    ? told(failed, text, ...lessons, { kind: 'first failure here' })
+    : told(failed, `${text}. It runs locally until it passes`, ...lessons, {
+        kind: 'failure here',
+      });
 }
 
 /** @param there how many tests the first try has skipped, although it has passed */
@@ -134,7 +142,7 @@ function compareSkips(
     failed,
     `it skipped tests on ${name}, so it ran again locally. At least as many are skipped here, so this number of skips is now accepted`,
     { kind: 'skips here', count, isComplete: false },
-    { kind: 'pass', node, lockfiles, variables },
+    { kind: 'pass', node, variables },
   );
 }
 

@@ -163,7 +163,7 @@ function whatOnlyTryTeaches(end: AttemptEnd, findings: Findings, track: TrackVie
   const mayHaveDoneNothing = line.aim === 'products' && changes != null && isUnchanged(changes);
   // A pass here adds no entry. It counts in any case, since makefiles are not read for `--local`.
   const isProof = end.isHere || (line.rerun === 'harmless' && !mayHaveDoneNothing);
-  const pass: Lesson = { kind: 'pass', node, lockfiles: line.lockfiles ?? '', variables };
+  const pass: Lesson = { kind: 'pass', node, variables };
   return { lessons: isProof && end.spec.group === undefined ? [pass] : [], notices: [] };
 }
 

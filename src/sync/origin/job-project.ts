@@ -1,3 +1,4 @@
+import { hash } from 'node:crypto';
 import { join, relative, resolve } from 'node:path';
 import {
   bytesOfText,
@@ -34,7 +35,12 @@ import {
 } from '../rules/prepare-steps.ts';
 import type { Budget } from '../rules/round/carried-products.ts';
 import type { JobPurpose } from '../rules/round/job-products.ts';
-import { type Receiver, type SendingPlan, sendingPlanOf } from '../rules/sent-dependencies.ts';
+import {
+  lockfilesOfFolder,
+  type Receiver,
+  type SendingPlan,
+  sendingPlanOf,
+} from '../rules/sent-dependencies.ts';
 import type { Project, ScanRequest } from '../thread/executor-interface.ts';
 import type { LostPrograms } from '../thread/origin-interface.ts';
 import type { ProjectSettings } from './project-settings.ts';
@@ -160,6 +166,19 @@ function allDependenciesTo(
     ? installPlan.value.filter(({ makes }) => makes.some((path) => staying.includes(path)))
     : [];
   return { ...sending, prepare: ok(steps) };
+}
+
+/** A node that gets the dependencies of a lockfile from here can't lack what a later one asks for. */
+export function hashOfUnsentLockfiles(receiver: Receiver | null, terms: DependencyTerms): string {
+  const { dependencies, lockfileHash, hashesByLockfile } = terms.survey;
+  const { staying } = dependenciesTo(receiver, terms);
+  const lockfilesOf = (folders: readonly string[]): Set<string> =>
+    new Set(folders.flatMap((folder) => lockfilesOfFolder(folder, hashesByLockfile)));
+  const sent = lockfilesOf(dependencies.map(bytesOfText)).difference(lockfilesOf(staying));
+  if (sent.size === 0) return lockfileHash;
+
+  const unsent = [...hashesByLockfile].filter(([path]) => !sent.has(path));
+  return unsent.length === 0 ? '' : hash('sha256', unsent.join());
 }
 
 /** The steps that a node runs before this job's command, given those that `dependenciesTo` tells. */

@@ -48,6 +48,7 @@ import { Installs } from './installs/installs.ts';
 import { whyLinkedFolderRefuses } from './linked-folders.ts';
 import {
   dependenciesTo,
+  hashOfUnsentLockfiles,
   type JobProject,
   linkedRepositoryOf,
   stepsBeforeCommand,
@@ -427,6 +428,7 @@ export class ProjectService {
     /** The secrets that await a decision, relative to `root`. */
     readonly undecided: readonly string[];
     readonly lockfileHash: string;
+    readonly lockfileHashOn: (node: NodeId) => string;
   } | null {
     const scanned = this.#jobs.get(job);
     if (scanned === undefined) return null;
@@ -441,6 +443,7 @@ export class ProjectService {
       withheldSecrets,
       undecided: survey.undecided.map((path) => fromOwnFolder(project, path)),
       lockfileHash,
+      lockfileHashOn: (node) => hashOfUnsentLockfiles(this.#options.receiverOf(node), scanned),
     };
   }
 

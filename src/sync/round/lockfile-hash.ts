@@ -1,5 +1,5 @@
 // Hashes a project's lockfiles by their contents, since their times differ among its work trees.
-import { createHash } from 'node:crypto';
+import { createHash, hash } from 'node:crypto';
 import { type Entry, ignoredRootOfEntry } from '../../protocol/sync/file-entry.ts';
 import { bytesOfText, MIB, RecentMap } from '../../util/index.ts';
 import { readBytes, statOrNull } from '../files/byte-files.ts';
@@ -16,8 +16,13 @@ const OTHER_LOCKFILE = /(?:[.-]lock\.(?:json|ya?ml|toml|hcl)|\.lockfile|Package\
 /** This file pins the hooks that pre-commit fetches, as a lockfile pins packages. */
 const PRE_COMMIT_CONFIG = /(?:^|\/)\.pre-commit-config\.ya?ml$/;
 
-/** By root, the last hash, and the names, sizes and times of the files that it was made from. */
-const lastHashes = new RecentMap<string, { stamp: string; hash: string }>(PROJECTS_MAX);
+interface LockfileHashes {
+  readonly lockfileHash: string;
+  readonly hashesByLockfile: ReadonlyMap<string, string>;
+}
+
+/** By root, the last hashes, and the names, sizes and times of the files that they were made from. */
+const lastHashes = new RecentMap<string, { stamp: string; hashes: LockfileHashes }>(PROJECTS_MAX);
 
 const lockfilesIn = pathSearch<Entry>((entry, path) => {
   if (entry.kind !== 'file') return false;
@@ -33,7 +38,7 @@ const lockfilesIn = pathSearch<Entry>((entry, path) => {
  * empty.
  * @param root as bytes
  */
-export function hashOfLockfiles(root: string, { entries, facts }: ScanHere): string {
+export function hashesOfLockfiles(root: string, { entries, facts }: ScanHere): LockfileHashes {
   const all = new Set([...facts.lockfiles.map(bytesOfText), ...lockfilesIn(entries)]);
   const paths = [...all].toSorted().slice(0, FILES_MAX);
   const stampOf = (path: string): string => {
@@ -42,12 +47,16 @@ export function hashOfLockfiles(root: string, { entries, facts }: ScanHere): str
   };
   const stamp = paths.map(stampOf).join('\0');
   const last = lastHashes.get(root);
-  if (last?.stamp === stamp) return last.hash;
+  if (last?.stamp === stamp) return last.hashes;
 
   const contents = createHash('sha256');
-  for (const path of paths)
-    contents.update(`\0${path}\0`).update(readBytes(`${root}/${path}`, FILE_BYTES_MAX) ?? '');
-  const hash = contents.digest('hex');
-  lastHashes.set(root, { stamp, hash });
-  return hash;
+  const hashesByLockfile = new Map<string, string>();
+  for (const path of paths) {
+    const bytes = readBytes(`${root}/${path}`, FILE_BYTES_MAX) ?? '';
+    contents.update(`\0${path}\0`).update(bytes);
+    hashesByLockfile.set(path, hash('sha256', bytes));
+  }
+  const hashes = { lockfileHash: contents.digest('hex'), hashesByLockfile };
+  lastHashes.set(root, { stamp, hashes });
+  return hashes;
 }

@@ -44,7 +44,7 @@ import type { ScanHere } from '../scan/scan-types.ts';
 import type { ScanRefusal } from '../thread/executor-interface.ts';
 import type { SendCost, SendCosts, Survey, SurveyRequest } from '../thread/origin-interface.ts';
 import { cratesIn } from './cargo-crates.ts';
-import { hashOfLockfiles } from './lockfile-hash.ts';
+import { hashesOfLockfiles } from './lockfile-hash.ts';
 import { outdatedAmong, programsOlderIn } from './notices/old-programs.ts';
 import { type ScanSummary, summaryOfScan } from './scan-summary.ts';
 import type { ProjectStore } from './state/project-store.ts';
@@ -101,7 +101,7 @@ async function surveyOfScan(
     ...scan.facts,
     ...summary,
     ...(request.wantsStamp && { stamp: stampOf(scan, request) }),
-    lockfileHash: hashOfLockfiles(bytesOfText(project.root), scan),
+    ...hashesOfLockfiles(bytesOfText(project.root), scan),
     sharedGit: sharedGitOf(project),
     home: homeOf(project.root),
     workTrees: workTreesIn(scan),

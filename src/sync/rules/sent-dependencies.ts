@@ -167,6 +167,22 @@ function installKeyOf(folder: string, lockfiles: ReadonlySet<string>): string {
   return folder;
 }
 
+/** The lockfiles by which a folder of dependencies is installed. No lockfile makes a build. */
+export function lockfilesOfFolder(
+  folder: string,
+  lockfiles: Pick<ReadonlySet<string>, 'has'>,
+): string[] {
+  const recipes = isBuildFolder(folder) ? [] : recipesFor(folder);
+  for (let at = folder; at !== '';) {
+    const fitting = at === folder ? recipes : recipes.filter((recipe) => recipe.isForAllBelow);
+    at = folderOf(at);
+    const paths = fitting.flatMap(({ locks }) => locks).map((lock) => childPath(at, lock));
+    if (paths.some((path) => lockfiles.has(path)))
+      return paths.filter((path) => lockfiles.has(path));
+  }
+  return [];
+}
+
 /**
  * uv's record of the files from which it has built a package. It holds only on the machine that
  * wrote it.

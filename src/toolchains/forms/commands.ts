@@ -89,20 +89,32 @@ export interface Tasks {
  * word, or else two words with a blank between them.
  */
 export interface TestSyntax {
-  readonly subcommand?: string;
-  /** These options only change what is printed, or when the run stops. */
+  /** The words of a call without those that ask for tests, such as `test`. Null if it runs none. */
+  readonly wordsForTests: (words: readonly string[]) => readonly string[] | null;
+  /** These options only change what is printed, when the run stops, or how many tests run at once. */
   readonly prints: RegExp;
   readonly namesTests: RegExp;
   /** These options choose tests as a path does. */
   readonly namesTargets?: RegExp;
-  /** These options of one word only measure. A pass with them also holds without them. */
-  readonly measures?: RegExp;
+  /** These options choose no tests, but need more than those do, as measuring coverage does. */
+  readonly extras?: RegExp;
+  /** These options may choose other tests, and are known to take no value. */
+  readonly flags?: RegExp;
   readonly operands: 'paths' | 'names';
-  /** The paths that stand for the whole suite. */
-  readonly allPaths?: readonly string[];
   /** An option such as `--selectProjects` takes all the operands that follow it. */
   readonly hasListOptions?: true;
+  /** The runner makes this assignment by itself. */
+  readonly defaultVariable?: string;
 }
+
+export const afterSubcommand =
+  (...names: string[]): TestSyntax['wordsForTests'] =>
+  ([first = '', ...rest]) =>
+    names.includes(first) ? rest : null;
+
+/** Matches each of these options as a whole. Commas or line breaks separate them, and `=` may be a blank. */
+export const anyOption = (options: string): RegExp =>
+  new RegExp(`^(?:${phrasesIn(options).join('|').replaceAll('=', '[= ]')})$`, 's');
 
 /**
  * Behind a shim, the call of an editor runs here at once. Each of `linters` is known to be one with `-`,

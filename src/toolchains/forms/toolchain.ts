@@ -100,7 +100,7 @@ export interface Program {
   readonly installsOutsideBy?: RegExp;
   readonly packageScripts?: PackageScripts;
   readonly tasks?: Tasks;
-  /** With this, a run of some tests is trusted on a node that has passed all of them. */
+  /** With this and its selector in `suite-paths.ts`, a pass of a suite holds for some of its tests. */
   readonly tests?: TestSyntax;
   /** Its words with which it stays here, if no pattern of `bound` can say them. Blanks join them. */
   readonly isBoundBy?: RegExp;
@@ -165,6 +165,8 @@ interface Caches {
 
 /** Its environment variables. Except in `outputs` and `perNode`, `*` stands for any text. */
 export interface VariableNames {
+  /** They only shape the output, so a check is the same with them. No `*` stands in these. */
+  readonly printing?: string;
   /** Its own folders. Another node has its own, so they are not sent, and no notice mentions them. */
   readonly ownFolders?: string;
   /** If a login sets these, they say what its machine has, and are not sent. */

@@ -34,6 +34,10 @@ export interface Wrapper {
    * is a known check or a known tool's subcommand.
    */
   readonly needsKnownTool?: boolean;
+  /** Without options, it starts a command as any other way would, so a check behind it is the same. */
+  readonly isTransparent?: boolean;
+  /** It puts the project's `.venv` first in the PATH, or the environment that this variable names. */
+  readonly environmentBy?: string;
   /** Finds the tool's name in the inner word. Without it, that word is a tool or its package. */
   readonly toolInWord?: RegExp;
 }
@@ -48,3 +52,5 @@ type WordsAsLines =
   | 'first';
 
 export const TASKS = { hasOwnSearchPath: true, runsTasks: true } as const;
+
+export const inVirtualenv = (environmentBy: string) => ({ isTransparent: true, environmentBy });

@@ -12,12 +12,13 @@ import {
   VARIABLE,
   withoutCalls,
 } from './makefile.ts';
-import { fitsPattern, forShell } from './recipes.ts';
+import { fitsPattern, forShell, phonyTargetsOf } from './recipes.ts';
 
 const TARGETS_MAX = 256;
 /** Beyond these, the further variables of a text stay unknown. Its program comes first. */
 const VERSIONS_MAX = 16;
 const VARIABLES_FILLED_MAX = 32;
+const IGNORES_FAILURE = /^[\s@+]*-/;
 const ECHO = /\becho\b ?["']?([\w./-]*)/g;
 
 interface Placed<T> {
@@ -25,7 +26,15 @@ interface Placed<T> {
   readonly place: Place;
 }
 
-export function flowOfMakefile(makefile: Makefile, flowOfLine: (line: string) => Flow): Flow {
+/**
+ * @param exists tells whether a target's file is there. If given, the flow lacks the recipes that may be
+ *   up to date, and the lines whose failure make ignores
+ */
+export function flowOfMakefile(
+  makefile: Makefile,
+  flowOfLine: (line: string) => Flow,
+  exists?: (target: string) => boolean,
+): Flow {
   const { goals, rules, errors, firstTarget, variables } = makefile;
   const values = possibleValuesOf(makefile);
   const versionsOf = (text: string): string[] =>
@@ -38,10 +47,16 @@ export function flowOfMakefile(makefile: Makefile, flowOfLine: (line: string) =>
   });
   const flowOfTargets = (list: string): Flow => sequenceOf(namesInList(list).map(flowOfTarget));
 
+  const flowOfVersion = (text: string): Flow => {
+    const isIgnored = rules.has('.IGNORE') || IGNORES_FAILURE.test(text);
+    return exists !== undefined && isIgnored ? UNKNOWN_FLOW : flowOfLine(forShell(text));
+  };
   const flowOfCommand = (text: string): Flow =>
-    isError(text) ? { kind: 'fails' } : choiceOf(versionsOf(text).map(forShell).map(flowOfLine));
-  const flowOfRule = (rule: Rule): Flow => {
-    const lines = commandsOf(rule, rules.has('.ONESHELL'));
+    isError(text) ? { kind: 'fails' } : choiceOf(versionsOf(text).map(flowOfVersion));
+  const phony = phonyTargetsOf(rules);
+  const flowOfRule = (rule: Rule, target: string): Flow => {
+    const mayBeUpToDate = exists?.(target) === true && !phony.has(target);
+    const lines = mayBeUpToDate ? [] : commandsOf(rule, rules.has('.ONESHELL'));
     const recipe = inBranches(
       lines.map(({ item, place }) => ({ item: flowOfCommand(item), place })),
     );
@@ -76,10 +91,10 @@ export function flowOfMakefile(makefile: Makefile, flowOfLine: (line: string) =>
     if (all.length > 0) targetsLeft -= 1;
 
     // Of several recipes for a target only one runs.
-    const recipe = choiceOf(all.filter(hasRecipe).map(({ item }) => flowOfRule(item)));
+    const recipe = choiceOf(all.filter(hasRecipe).map(({ item }) => flowOfRule(item, target)));
     const placed = all.map((one) => ({
       ...one,
-      item: hasRecipe(one) ? recipe : flowOfRule(one.item),
+      item: hasRecipe(one) ? recipe : flowOfRule(one.item, target),
     }));
     if (all.length > 0) parts.push(inBranches([...placed, ...failures]));
   }

@@ -111,7 +111,7 @@ function exportedOf(variables: MakeVariables): Variables {
   return Object.fromEntries(names.map((name) => [name, variables.expand(`$(${name})`).text]));
 }
 
-const phonyTargetsOf = (rules: RulesByTarget): ReadonlySet<string> =>
+export const phonyTargetsOf = (rules: RulesByTarget): ReadonlySet<string> =>
   new Set(rules.get('.PHONY')?.flatMap(({ prerequisites }) => prerequisites));
 
 const EXTENSION = /\.\w+$/;

@@ -34,18 +34,20 @@ const BY_NAMES: Readonly<Record<string, Wrapper>> = {
     valueOptions: ['-u', '--unset', '-C', '--chdir', '-a', '--argv0'],
     lineOptions: ['-S', '--split-string'],
     assignments: true,
+    isTransparent: true,
   },
   time: { valueOptions: ['-f', '--format', '-o', '--output'] },
   nice: { valueOptions: ['-n', '--adjustment'] },
   ionice: { valueOptions: ['-c', '--class', '-n', '--classdata', '-p'] },
   'chrt, taskset, aws-vault exec': { operands: 1 },
   numactl: { valueOptions: ['-N', '-m', '-C', '-i', '-l'] },
-  [`nohup, setsid, command, builtin, unbuffer, chronic, arch, entr, fakeroot
+  [`nohup, setsid, builtin, unbuffer, chronic, arch, entr, fakeroot
     bwrap, unshare, shx, valgrind, ccache, sccache, distcc, dbus-run-session, firejail, git bisect run`]:
     {},
+  command: { isTransparent: true },
   stdbuf: { valueOptions: ['-i', '-o', '-e', '--input', '--output', '--error'] },
   timeout: { valueOptions: ['-k', '--kill-after', '-s', '--signal'], operands: 1 },
-  exec: { valueOptions: ['-a'] },
+  exec: { valueOptions: ['-a'], isTransparent: true },
   eval: { lines: 'joined' },
   trap: { lines: 'first' },
   xargs: {
@@ -89,7 +91,7 @@ const BY_NAMES: Readonly<Record<string, Wrapper>> = {
   bear: { valueOptions: ['--output', '-o'] },
   'scan-build': { valueOptions: ['-o'] },
   'xvfb-run': { valueOptions: ['-s', '-n', '-e', '-f', '--server-args'] },
-  'cross-env': { assignments: true },
+  'cross-env': { assignments: true, isTransparent: true },
   'cross-env-shell': { assignments: true, lines: 'joined' },
   'env-cmd': { valueOptions: ['-f', '--file', '-e', '--environments', '-r', '--rc-file'] },
   'dotenv, dotenv-cli': { valueOptions: ['-e', '-c', '-v', '-p'] },

@@ -2,12 +2,12 @@
 // what follows from it.
 import { join } from 'node:path';
 import { z } from 'zod';
+import { onlyShapesOutput, WHOLE_PACKAGE } from '../../../commands/rules/known-check.ts';
 import type { LineChecks } from '../../../commands/rules/line-checks.ts';
 import type { ReasonToStay } from '../../../commands/rules/reasons-to-stay.ts';
 import type { ThisNode } from '../../../mesh/index.ts';
 import { readJsonFile, writeJsonFile } from '../../../platform/files/json-file.ts';
 import type { ApiResults } from '../../../protocol/control-reports.ts';
-import { isInheritedVariable } from '../../../protocol/jobs/inherited-variables.ts';
 import type { JobSpec } from '../../../protocol/jobs/job-spec.ts';
 import { reasonOf } from '../../../protocol/jobs/refusal-reasons.ts';
 import { nodeIdSchema } from '../../../protocol/mesh/trust.ts';
@@ -18,15 +18,18 @@ import {
   type CommandId,
   commandIdOf,
   fileHashOf,
-  type PartsKey,
-  partsKeyOf,
+  keyWithin,
   variableHashOf,
 } from '../../rules/history/command-key.ts';
 import type { Refusals } from '../../rules/scheduling/origin-job.ts';
+import { CheckKeys, keysThatHold, reachOfAll } from '../../rules/tries/check-keys.ts';
 import type { TrackedSpec } from '../../rules/tries/first-try.ts';
 import {
+  areUnchanged,
   type Circumstances,
+  type LeftOut,
   NO_TRACK,
+  type Reach,
   TrackRecord,
   type TrackSnapshot,
   trackSnapshotSchema,
@@ -76,8 +79,7 @@ interface TrackStoreOptions extends Pick<
   readonly projects: Pick<ProjectService, 'hashOfLockfiles'>;
 }
 
-type CommandInFolder = Pick<JobSpec, 'cwd' | 'command'> &
-  Partial<Pick<TrackedSpec, 'env' | 'named_env' | 'tests'>>;
+export type CommandInFolder = Pick<TrackedSpec, 'cwd' | 'command' | 'known'>;
 
 interface Completeness {
   /** If the output may not have told all, it only adds to what is known. */
@@ -117,30 +119,44 @@ export class TrackStore {
     return isIfLacking(this.#options.home.config, this.#options.config);
   }
 
-  /** @param lockfiles their hash; absent for a job without a project */
+  /**
+   * Whether the node has passed this very line, and since then has failed none of its checks wrongly.
+   * @param lockfiles the hash of those whose dependencies the node does not get from here
+   */
   hasPassedOn(spec: CommandInFolder, node: NodeId, lockfiles = ''): boolean {
     const id = this.idOf(spec);
-    this.#record.renew(id);
-    const isInDoubt = this.#ownPartsKeys(spec).some((key) => this.#record.isInDoubt(key, node));
-    return !isInDoubt && this.#record.hasPassedOn(id, node, lockfiles);
+    const doubted = this.#checksOf(spec).filter(({ key }) => this.#record.isInDoubt(key, node));
+    const keys = [id, ...doubted.map(({ key }) => keyWithin(key, id))];
+    return keys.every((key) => this.#usePass(key, node, lockfiles));
   }
 
-  /** Whether the node has passed a line of which this one is a part. */
-  hasPassedWholeOn(spec: CommandInFolder, node: NodeId, lockfiles = ''): boolean {
-    if (this.#options.config.jobs.second_try === 'exact') return false;
-    return this.#renewWholes(spec).some((id) => this.#record.hasPassedOn(id, node, lockfiles));
+  /**
+   * Whether the node has passed all tests of all the line's checks, in whichever lines.
+   * @param isDoubtHeeded false to ask whether it would have, but for a `conftest.py`
+   */
+  hasPassedChecksOn(
+    spec: CommandInFolder,
+    node: NodeId,
+    lockfiles = '',
+    { isDoubtHeeded = true } = {},
+  ): boolean {
+    const passes = this.#passesOfPaths(spec, node, lockfiles, isDoubtHeeded);
+    return !this.#isExact && passes.length > 0 && passes.every((keys) => keys.length > 0);
   }
 
-  /** Those of the variables that none of these passes is known to have been sent. */
-  variablesNewToWholes(
+  /** Those of the variables that may choose tests, and that some of these passes were not sent. */
+  variablesNewToChecks(
     spec: CommandInFolder,
     node: NodeId,
     lockfiles: string,
     names: readonly string[],
   ): string[] {
-    const ids = this.#partsKeys(spec, spec.tests?.wholes);
-    const sent = new Set(ids.flatMap((id) => this.#record.variablesOfPass(id, node, lockfiles)));
-    return names.filter((name) => !sent.has(variableHashOf(name)));
+    const sent = this.#passesOfPaths(spec, node, lockfiles, true).map(
+      (keys) => new Set(keys.flatMap((key) => this.#record.variablesOfPass(key, node, lockfiles))),
+    );
+    return names.filter(
+      (name) => !onlyShapesOutput(name) && sent.some((one) => !one.has(variableHashOf(name))),
+    );
   }
 
   /**
@@ -153,42 +169,54 @@ export class TrackStore {
   }
 
   /**
-   * How many tests the line is known to skip here. Without such a count, that of the smallest suite
-   * which contains the line is used.
-   * @param node the suite's count is not used if this node has skipped more tests of the suite
+   * How many tests the line is known to skip here. Without such a count, the smallest one is used of
+   * the runs that include all its tests.
+   * @param node a wider count is not used if this node has skipped more of those tests
    */
   skipsHere(spec: CommandInFolder, node?: NodeId): number {
     const countsOf = (keys: readonly string[]): number[] =>
       keys.flatMap((key) => this.#record.skipsHere(key) ?? []);
-    const [own] = countsOf(this.#ownKeys(spec));
-    if (own !== undefined || this.#options.config.jobs.second_try === 'exact') return own ?? 0;
+    const [runner, ...more] = this.#runnersOf(spec);
+    const sole = more.length === 0 ? runner : undefined;
+    const [own] = countsOf([...this.#keysOfCount(spec), sole?.ofCount ?? []].flat());
+    if (own !== undefined || sole === undefined || this.#isExact) return own ?? 0;
 
-    const { tests } = spec;
-    const wholes = this.#partsKeys(spec, tests && [...tests.wholes, ...tests.ofRunner.wholes]);
-    if (node !== undefined && wholes.some((key) => this.#record.isInDoubt(key, node))) return 0;
-    const ofWholes = countsOf(wholes);
-    return ofWholes.length === 0 ? 0 : Math.min(...ofWholes);
+    const isSettled = (key: string): boolean =>
+      node !== undefined && this.#record.hasPassedWithAnyLockfiles(key, node);
+    const [first = [], ...others] = sole.ofWiderCounts.map((one) => keysThatHold(one, isSettled));
+    const wider = first.filter((key) => others.every((keys) => keys.includes(key)));
+    if (node !== undefined && wider.some((key) => this.#record.isInDoubt(key, node))) return 0;
+    const counts = countsOf(wider);
+    return counts.length === 0 ? 0 : Math.min(...counts);
   }
 
   noteSkipsHere(spec: CommandInFolder, count: number, { isComplete }: Completeness): void {
     if (!isComplete && count <= this.skipsHere(spec)) return;
-    const news = this.#ownKeys(spec).map((key) => this.#record.noteSkipsHere(key, count));
+    const news = this.#keysOfCount(spec).map((key) => this.#record.noteSkipsHere(key, count));
     if (news.includes(true)) this.#writeThrottled();
   }
 
-  /** The hashes of the signs of lack that the line's last pass on the node has printed, or both tries since. */
+  /** The hashes of the signs of lack that the line's tests have printed in passes on the node, or in both tries. */
   signsOfPass(spec: CommandInFolder, node: NodeId): readonly string[] {
-    return this.#record.signsOfPass(this.idOf(spec), node);
+    return this.#keysOfSigns(spec).flatMap((key) => this.#record.signsOfPass(key, node));
   }
 
+  /** Only a pass of all tests replaces the earlier signs. */
   noteSignsOfPass(
     spec: CommandInFolder,
     node: NodeId,
     hashes: readonly string[],
     { isComplete }: Completeness,
   ): void {
-    const all = isComplete ? hashes : [...hashes, ...this.signsOfPass(spec, node)];
-    if (this.#record.noteSignsOfPass(this.idOf(spec), node, all)) this.#writeThrottled();
+    const isOfAll = this.#runnersOf(spec).every(
+      ({ passesAllItReaches, check }) =>
+        passesAllItReaches && check.paths?.some(({ own }) => own === WHOLE_PACKAGE),
+    );
+    const news = this.#keysOfSigns(spec).map((key) => {
+      const earlier = isComplete && isOfAll ? [] : this.#record.signsOfPass(key, node);
+      return this.#record.noteSignsOfPass(key, node, [...hashes, ...earlier]);
+    });
+    if (news.includes(true)) this.#writeThrottled();
   }
 
   /**
@@ -212,19 +240,19 @@ export class TrackStore {
   }
 
   /** The nodes that automatic routing leaves out for the command, each with the reason. */
-  async leftOutNodes(spec: JobSpec, withFullDisk: readonly NodeId[] = []): Promise<Refusals> {
-    const id = this.idOf(spec);
-    if (!this.isRuleOn || !this.#record.hasWrongFailures(id)) return new Map();
+  async leftOutNodes(spec: TrackedSpec, withFullDisk: readonly NodeId[] = []): Promise<Refusals> {
+    const failures = this.#record.wrongFailuresOf(
+      this.idOf(spec),
+      reachOfAll(this.#checksOf(spec)),
+    );
+    if (!this.isRuleOn || failures.length === 0) return new Map();
 
     const lockfiles = await this.hashOfLockfiles(spec);
-    const nodes = this.#record.leftOutNodes(id, (node) => this.#circumstancesOf(node, lockfiles));
-    const refusals = nodes.filter(isNodeId).flatMap((node) => {
-      const { until_room: isUntilRoom, has_skipped: hasSkipped } =
-        this.#record.leftOutEntry(id, node) ?? {};
-      if (isUntilRoom && !withFullDisk.includes(node)) return [];
-      const why = hasSkipped ? whyLeftOutForSkips : whyLeftOut;
-      const reasons = [reasonOf('other', isUntilRoom ? whyLeftOutUntilRoom(id) : why(id))];
-      return [[node, reasons] as const];
+    const refusals = failures.flatMap((failure) => {
+      const { node, until_room: isUntilRoom } = failure;
+      if (!isNodeId(node) || (isUntilRoom && !withFullDisk.includes(node))) return [];
+      if (!areUnchanged(failure, this.#circumstancesOf(node, lockfiles))) return [];
+      return [[node, [reasonOf('other', whyAvoided(failure))]] as const];
     });
     return new Map(refusals);
   }
@@ -245,13 +273,16 @@ export class TrackStore {
    * group may go only to nodes that have passed all of its checks and builds.
    * @returns the other nodes; null if the items should be submitted singly, to get their first tries
    */
-  nodesUnfitForGroup(checks: readonly CommandInFolder[], lockfiles = ''): Refusals | null {
+  nodesUnfitForGroup(
+    checks: readonly CommandInFolder[],
+    lockfilesOn?: (node: NodeId) => string,
+  ): Refusals | null {
     if (!this.isRuleOn || checks.length === 0) return new Map();
     if (checks.some((item) => this.whyHere(item) !== null)) return null;
 
     const { link, hasThisPlatform } = this.#options;
     const hasPassedAll = (node: NodeId): boolean =>
-      checks.every((item) => this.hasPassedOn(item, node, lockfiles));
+      checks.every((item) => this.hasPassedOn(item, node, lockfilesOn?.(node)));
     const likelyNodes = this.#otherNodes.filter(
       (node) => link(node) !== null && hasThisPlatform(node),
     );
@@ -283,55 +314,65 @@ export class TrackStore {
     return { by_node: Object.fromEntries(circumstancesByNode) };
   }
 
-  /** @param variables the names of those that the run was sent */
+  /**
+   * @param lockfiles as for `hasPassedOn`
+   * @param variables the names of those that the run was sent
+   */
   notePass(
     spec: CommandInFolder,
     node: NodeId,
     lockfiles = '',
     variables: readonly string[] = [],
   ): void {
-    this.#renewWholes(spec);
-    const hashes = variables.map(variableHashOf);
     const id = this.idOf(spec);
-    const forParts = this.#ownPartsKeys(spec);
-    const news =
-      node === this.#options.self()
-        ? [this.#record.notePassHere(id)]
-        : [
-            this.#record.notePassThere(id, node, lockfiles),
-            ...forParts.map((one) => this.#record.notePassThere(one, node, lockfiles, hashes)),
-          ];
+    if (node === this.#options.self()) {
+      if (this.#record.notePassHere(id)) this.#writeThrottled();
+      return;
+    }
+
+    // A suite whose tests are in use is not to be pushed out by their passes.
+    this.#passesOfPaths(spec, node, lockfiles, true);
+    const checks = this.#checksOf(spec);
+    const hashes = variables.map(variableHashOf);
+    const doubted = checks.filter(({ key }) => this.#record.isInDoubt(key, node));
+    const ofLine = [id, ...doubted.map(({ key }) => keyWithin(key, id))];
+    const { ends } = reachOfAll(checks.filter((one) => one.passesAllItReaches));
+    const news = [
+      ...ofLine.map((key) => this.#record.notePassThere(key, node, lockfiles)),
+      ...checks
+        .flatMap(({ earned }) => earned)
+        .map((key) => this.#record.notePassThere(key, node, lockfiles, hashes)),
+      this.#record.endWrongFailuresAt(ends, node),
+    ];
     if (news.includes(true)) this.#writeThrottled();
   }
 
   /**
-   * The node also loses its trust for all parts of each line that the command is a part of.
+   * The node is left out for the line, and for all lines whose tests overlap with its own.
    * @param lockfiles their hash at the time of the failure
    */
   noteWrongFailure(
     spec: CommandInFolder,
     node: NodeId,
     lockfiles: string,
-    how: { readonly hasSkipped?: boolean } = {},
+    { hasSkipped = false } = {},
   ): void {
     const circumstances = this.#circumstancesOf(node, lockfiles) ?? { tools: {}, lockfiles };
+    const how = { hasSkipped, reach: this.#blamedIn(spec) };
     this.#record.noteWrongFailure(this.idOf(spec), node, circumstances, how);
-    if (how.hasSkipped) for (const key of this.#ownKeys(spec)) this.#record.noteDoubt(key, node);
-    for (const id of this.#partsKeys(spec, spec.tests?.wholes))
-      this.#record.voidPass(id, node, lockfiles);
-    this.#write();
+    if (hasSkipped) for (const key of this.#keysOfCount(spec)) this.#record.noteDoubt(key, node);
+    this.endTrust(spec, node);
   }
 
   /**
-   * The node gets a first try again for the command, and for each suite that holds it. A suite has
-   * many spellings, whose ids are not known here, so the doubt is noted for the key that they share.
+   * The node gets a first try again for all lines with one of these checks. Their ids are not known here,
+   * so the doubt is noted for the check. Only the passes of lines that come after it count then.
    */
-  endTrust(spec: CommandInFolder, node: NodeId, lockfiles: string): void {
-    this.#record.voidPass(this.idOf(spec), node, lockfiles);
-    for (const key of this.#partsKeys(spec, spec.tests?.wholes)) {
-      this.#record.voidPass(key, node, lockfiles);
-      this.#record.noteDoubt(key, node);
-    }
+  endTrust(spec: CommandInFolder, node: NodeId): void {
+    const checks = this.#checksOf(spec).map(({ key }) => key);
+    const starts = [this.idOf(spec), ...checks];
+    this.#record.voidPasses(node, (key) => starts.some((start) => key.startsWith(start)));
+    for (const key of checks) this.#record.noteDoubt(key, node);
     this.#write();
   }
 
@@ -344,7 +385,7 @@ export class TrackStore {
   /** The command has failed on a node whose disk was nearly full, and then passed here. */
   noteFailureOnFullDisk(spec: CommandInFolder, node: NodeId, lockfiles: string): void {
     const circumstances = this.#circumstancesOf(node, lockfiles) ?? { tools: {}, lockfiles };
-    this.#record.leaveOutUntilRoom(this.idOf(spec), node, circumstances);
+    this.#record.leaveOutUntilRoom(this.idOf(spec), node, circumstances, this.#blamedIn(spec));
     this.#write();
   }
 
@@ -424,44 +465,56 @@ export class TrackStore {
     return commandIdOf(this.#options.history.placeOf(cwd), command);
   }
 
-  /**
-   * A line's pass vouches for its parts under an id of its own, so that this trust can end while the
-   * line keeps its pass. Variables that were given with `--env` count like those on the line.
-   */
-  #partsKeys(
-    { cwd, env = {}, named_env: named = [] }: CommandInFolder,
-    lines: readonly (readonly string[])[] = [],
-  ): PartsKey[] {
-    const given = Object.entries(env).filter(
-      ([name]) => named.includes(name) || !isInheritedVariable(name),
-    );
+  get #isExact(): boolean {
+    return this.#options.config.jobs.second_try === 'exact';
+  }
+
+  #checksOf({ cwd, known = [] }: CommandInFolder): CheckKeys[] {
     const place = this.#options.history.placeOf(cwd);
-    return lines.flatMap((words) => partsKeyOf(place, [...given.flat(), ...words]) ?? []);
+    return known.map((check) => new CheckKeys(place, check));
   }
 
-  #ownPartsKeys(spec: CommandInFolder): PartsKey[] {
-    const { own, plain } = spec.tests ?? {};
-    return this.#partsKeys(
-      spec,
-      [own, plain].filter((words) => words !== undefined),
+  #runnersOf(spec: CommandInFolder): CheckKeys[] {
+    return this.#checksOf(spec).filter(({ check }) => check.kind === 'tests');
+  }
+
+  /** Nobody knows which command of a line has failed. Tests need far more of a machine than linters do. */
+  #blamedIn(spec: CommandInFolder): Reach | undefined {
+    const runners = this.#runnersOf(spec);
+    return spec.known && reachOfAll(runners.length > 0 ? runners : this.#checksOf(spec));
+  }
+
+  /** Using a pass renews it. */
+  #usePass(key: string, node: NodeId, lockfiles: string): boolean {
+    this.#record.renew(key);
+    return this.#record.hasPassedOn(key, node, lockfiles);
+  }
+
+  /** For each path of each check, the keys of the node's passes that hold for it. */
+  #passesOfPaths(
+    spec: CommandInFolder,
+    node: NodeId,
+    lockfiles: string,
+    isDoubtHeeded: boolean,
+  ): string[][] {
+    const hasPassed = (key: string): boolean => this.#usePass(key, node, lockfiles);
+    const isSettled = isDoubtHeeded ? hasPassed : () => true;
+    return this.#checksOf(spec).flatMap(
+      ({ vouchers }) =>
+        vouchers?.map((one) => keysThatHold(one, isSettled).filter(hasPassed)) ?? [[]],
     );
   }
 
-  /**
-   * The keys of a line's count of skips, of which the most widely shared comes first. A line with
-   * other commands than its runner may count further tests, so it does not have the runner's key.
-   */
-  #ownKeys(spec: CommandInFolder): string[] {
-    const tests = spec.tests?.ofRunner;
-    const ofRunner = this.#partsKeys(spec, tests?.isAlone === true ? [tests.own] : []);
-    return [...ofRunner, ...this.#ownPartsKeys(spec), this.idOf(spec)];
+  /** A line's count of skips is also that of its runner, if no other command can have added to it. */
+  #keysOfCount(spec: CommandInFolder): string[] {
+    const [sole, ...others] = this.#checksOf(spec).filter(({ check }) => check.kind !== 'tool');
+    const isOfRunner = others.length === 0 && sole?.check.kind === 'tests' && sole.check.isSure;
+    return [...(isOfRunner && sole.ofCount !== null ? [sole.ofCount] : []), this.idOf(spec)];
   }
 
-  /** @returns the keys of the lines of which this one is a part */
-  #renewWholes(spec: CommandInFolder): PartsKey[] {
-    const ids = this.#partsKeys(spec, spec.tests?.wholes);
-    for (const id of ids) this.#record.renew(id);
-    return ids;
+  #keysOfSigns(spec: CommandInFolder): string[] {
+    const keys = this.#runnersOf(spec).map(({ key }) => key);
+    return keys.length > 0 ? keys : [this.idOf(spec)];
   }
 
   #circumstancesOf(node: string, lockfiles: string): Circumstances | null {
@@ -491,6 +544,12 @@ export class TrackStore {
       writeJsonFile(this.#path, stored, { makesFolder: true }),
     );
   }
+}
+
+/** It names the id under which the failure was noted, whichever line is kept from the node. */
+function whyAvoided({ key, until_room: isUntilRoom, has_skipped: hasSkipped }: LeftOut): string {
+  if (isUntilRoom) return whyLeftOutUntilRoom(key);
+  return hasSkipped ? whyLeftOutForSkips(key) : whyLeftOut(key);
 }
 
 /** Beside a record without `marks`, they are stored in a file of their own. */

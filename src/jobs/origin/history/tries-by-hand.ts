@@ -1,9 +1,10 @@
 // If a failure on another node has counted, and the command then passes here on the same files, the
 // track record takes that for a second try. The user may ask for that run, or may just repeat a
 // check: a repeat without an edit means doubt, or a fix outside the project, so it runs here once.
+// It also knows the lines that have failed both tries once: they go to another node again after an edit.
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { type Logger, type NodeId, RecentMap, tryOrWarn } from '../../../util/index.ts';
+import { type Logger, messageOf, type NodeId, RecentMap, tryOrWarn } from '../../../util/index.ts';
 import type { ReasonToStay } from '../../../commands/rules/reasons-to-stay.ts';
 import type { JobSpec } from '../../../protocol/jobs/job-spec.ts';
 import { hasPassed, type Outcome } from '../../../protocol/jobs/jobs.ts';
@@ -16,6 +17,7 @@ import {
   leftOutByHandText,
   repeatFailedText,
   trustEndsText,
+  WHY_UNEDITED_STAYS,
   whyRepeatStays,
 } from '../../rules/tries/try-texts.ts';
 import type { HistoryStore } from './history-store.ts';
@@ -35,7 +37,7 @@ interface TriesByHandOptions {
 }
 
 interface Failure extends Pick<AttemptPlace, 'node' | 'name'> {
-  /** A run here that is no job is not examined, so only this tells of which lines it is a part. */
+  /** A run here that is no job is not examined, so only this tells its checks. */
   readonly spec: TrackedSpec;
   /** A fingerprint of the project's sources after the failure. */
   readonly fingerprint: string | null;
@@ -48,6 +50,8 @@ interface Failure extends Pick<AttemptPlace, 'node' | 'name'> {
 export class TriesByHand {
   readonly #options: TriesByHandOptions;
   readonly #failures = new RecentMap<string, Failure>(FAILURES_MAX);
+  /** For a line whose two tries have failed once, a fingerprint of the sources after that. */
+  readonly #failedOnBoth = new RecentMap<string, Promise<string | null>>(FAILURES_MAX);
 
   constructor(options: TriesByHandOptions) {
     this.#options = options;
@@ -89,6 +93,29 @@ export class TriesByHand {
     return isRepeat ? { kind: 'earlier run', text: whyRepeatStays(failure.name) } : null;
   }
 
+  /** Whether both tries of the line have failed, and it has not passed since. */
+  hasFailedOnBoth(spec: JobSpec): boolean {
+    return this.#failedOnBoth.has(this.#keyOf(spec));
+  }
+
+  onFailedOnBoth(spec: JobSpec): void {
+    // The client gets its result before the scan ends, and may edit at once.
+    const unlessEdited = { sinceMs: Date.now(), except: [] };
+    const { projects, log } = this.#options;
+    const fingerprint = projects.scanForStamp(spec, { unlessEdited }).catch((error: unknown) => {
+      log.warn('the sources of a failed check cannot be scanned', { error: messageOf(error) });
+      return null;
+    });
+    this.#failedOnBoth.set(this.#keyOf(spec), fingerprint);
+  }
+
+  /** Without an edit, another first try would only fail on both machines again. */
+  async whyUneditedStays(spec: JobSpec): Promise<ReasonToStay | null> {
+    const fingerprint = (await this.#failedOnBoth.get(this.#keyOf(spec))) ?? null;
+    const isUnedited = await this.#isOnSameFiles({ spec, fingerprint });
+    return isUnedited ? { kind: 'earlier run', text: WHY_UNEDITED_STAYS } : null;
+  }
+
   /**
    * Notes whether the sources are as at the failure. Call it before a local run, which may change
    * them itself.
@@ -111,8 +138,9 @@ export class TriesByHand {
   onEndedHere(spec: JobSpec, outcome: Outcome, lockfilesOfRepeat?: string): string[] {
     const { track } = this.#options;
     const failure = this.#failures.get(this.#keyOf(spec));
+    if (hasPassed(outcome)) this.forget(spec);
+    else this.#forgetCountedFailure(spec);
     if (failure === undefined) return [];
-    this.forget(spec);
 
     const { node, name, lockfilesOfRetry } = failure;
     const isRepeat = lockfilesOfRepeat !== undefined;
@@ -123,7 +151,7 @@ export class TriesByHand {
 
     // The test may be flaky. But with "if_lacking", a node without trust would get no first try.
     if (isRepeat && !track.isIfLacking) {
-      track.endTrust(failure.spec, node, lockfiles);
+      track.endTrust(failure.spec, node);
       return [trustEndsText(name)];
     }
     track.noteWrongFailure(failure.spec, node, lockfiles);
@@ -136,13 +164,21 @@ export class TriesByHand {
     return `${track.idOf(spec)} ${history.placeOf(spec.cwd).root}`;
   }
 
-  async #isOnSameFiles({ spec, fingerprint }: Failure): Promise<boolean> {
+  async #isOnSameFiles({
+    spec,
+    fingerprint,
+  }: Pick<Failure, 'spec' | 'fingerprint'>): Promise<boolean> {
     if (fingerprint === null) return false;
     return fingerprint === (await this.#options.projects.scanForStamp(spec));
   }
 
-  /** Ends a counted failure, as when the command has passed on another node. */
+  /** Ends what is known of the line's failures, as when it has passed. */
   forget(spec: JobSpec): void {
+    this.#failedOnBoth.delete(this.#keyOf(spec));
+    this.#forgetCountedFailure(spec);
+  }
+
+  #forgetCountedFailure(spec: JobSpec): void {
     if (this.#failures.delete(this.#keyOf(spec))) this.#writeFailedList();
   }
 

@@ -4,11 +4,11 @@ import {
   type Caller,
   callsOf,
   examineTasks,
+  knownChecksOf,
   programWithoutView,
   type ServerAccess,
   socketUserOf,
   type TaskFindings,
-  testSelectionOf,
 } from '../../../commands/index.ts';
 import type { MachineLists } from '../../../commands/rules/classes/class-lists.ts';
 import type { Evidence } from '../../../commands/rules/classes/evidence.ts';
@@ -31,6 +31,7 @@ import type { LocalDirectories } from '../../../platform/machine/directory-proof
 import type { LoginEnvironment } from '../../../platform/machine/machine-interface.ts';
 import type { NodeProbe } from '../../../platform/machine/system-probe.ts';
 import { userFiles } from '../../../platform/files/user-files.ts';
+import { isInheritedVariable } from '../../../protocol/jobs/inherited-variables.ts';
 import { leavesOnlyIfWorthIt, spreadsToHomes } from '../../../protocol/jobs/job-spec.ts';
 import { hasProgram } from '../../../protocol/mesh/facts.ts';
 import type { ViewNeeds } from '../../../protocol/sync/tree-session.ts';
@@ -78,10 +79,10 @@ export interface PreparationContext
     | 'leftOutNodes'
     | 'nodesUnfitForFirstTry'
     | 'nodesUnfitForGroup'
-    | 'hasPassedWholeOn'
-    | 'variablesNewToWholes'
+    | 'hasPassedChecksOn'
+    | 'variablesNewToChecks'
   >;
-  readonly triesByHand: Pick<TriesByHand, 'whyHere'>;
+  readonly triesByHand: Pick<TriesByHand, 'whyHere' | 'whyUneditedStays'>;
   readonly origin: Pick<Origin, 'canRunHere' | 'candidates'>;
   readonly servers: ServerAccess;
   readonly environments: Pick<
@@ -309,21 +310,39 @@ const mayBeEarned = (evidence: Evidence | undefined): boolean =>
   evidence?.kind === 'name' || evidence?.kind === 'none';
 
 async function checksOf(
-  { spec, classified, caller, projectLists }: FollowedCommand,
+  command: FollowedCommand,
   evidence: Evidence | undefined,
 ): Promise<LineChecks | undefined> {
-  // A run with `--local` is judged like any other, although its makefiles are not read.
+  const { spec, classified } = command;
   const mayBeCheck = classified.rerun !== 'may harm' && spec.group === undefined;
   if (!mayBeCheck) return mayBeEarned(evidence) ? lineChecksOf(spec.command) : undefined;
 
-  // Each item of `map` has to pass for itself. A single call of an MCP tool has a batch id, too.
-  const isItemOfMap = spec.batch !== undefined && spec.target.kind === 'any';
-  const tests = isItemOfMap
-    ? undefined
-    : await testSelectionOf(classified.invocations, caller, projectLists);
-  const nested = caller.calls.map(({ invocation }) => invocation);
+  const { calls, known } = await expandLine(command);
+  const nested = calls.map(({ invocation }) => invocation);
   const testRun = testRunOf([...classified.invocations, ...nested]);
-  return { ...lineChecksOf(spec.command), tests, testRun };
+  return { ...lineChecksOf(spec.command), known, testRun };
+}
+
+/**
+ * A line has the same checks wherever it runs, so all its tasks are read, also for `--local` and for a
+ * named node.
+ */
+export async function expandLine(command: CommandInProject) {
+  const { spec, classified, variables: env, reader, projectLists: lists } = command;
+  const { calls } = await readCalls({ ...command, taskLists: lists });
+  const named = Object.entries(spec.env).filter(
+    ([name]) => spec.named_env?.includes(name) === true || !isInheritedVariable(name),
+  );
+  const given = Object.fromEntries(named);
+  const known = await knownChecksOf({
+    calls,
+    course: classified.course,
+    env,
+    given,
+    reader,
+    lists,
+  });
+  return { calls, known };
 }
 
 /** Without `checks`, a job is judged by the exit code of its whole line. */

@@ -29,6 +29,7 @@ import {
 } from '../../../commands/rules/reasons-to-stay.ts';
 import { isTestRunner } from '../../../commands/rules/test-runners.ts';
 import { sharePlatform } from '../../../protocol/mesh/facts.ts';
+import type { NodeId } from '../../../util/index.ts';
 import { relaxesPlatformRule } from '../../rules/scheduling/requirements.ts';
 import {
   type ExaminedCommand,
@@ -46,6 +47,8 @@ export interface ExaminedProject extends Pick<SecretNeeds, 'onlyAnswered'> {
   readonly sentRoot: string | null;
   /** A hash of the project's lockfiles; '' if no files are sent. */
   readonly lockfiles: string;
+  /** The same of those whose dependencies a node does not get from here. A pass there holds for these. */
+  readonly lockfilesOn: ((node: NodeId) => string) | undefined;
   /** What the files and local servers demand of the job's node; null if no files are sent. */
   readonly syncTerms: WorkspaceTerms | null;
   /** The mesh has other nodes, and the job's target and class allow it to go to one. */
@@ -138,6 +141,7 @@ export async function examineProject(
     roots,
     sentRoot: sent?.root ?? null,
     lockfiles: sent?.lockfileHash ?? '',
+    lockfilesOn: sent?.lockfileHashOn,
     syncTerms: servers?.workspace ?? terms,
     hasNodeToGoTo,
     reasonOfCommand,

@@ -4,8 +4,9 @@ import { lineChecksOf } from '../../../commands/rules/line-checks.ts';
 import type { Command } from '../../../protocol/jobs/job-spec.ts';
 import { MeshError } from '../../../util/index.ts';
 import type { Refusals } from '../../rules/scheduling/origin-job.ts';
+import type { CommandInFolder } from '../history/track-store.ts';
 import { classifyIn } from './command-in-project.ts';
-import type { ExaminedCommand, PreparationContext } from './examine-command.ts';
+import { type ExaminedCommand, expandLine, type PreparationContext } from './examine-command.ts';
 import { type ExaminedProject, whyCommandStays } from './examine-project.ts';
 
 const notAlike = (): MeshError =>
@@ -20,13 +21,15 @@ const notAlike = (): MeshError =>
 export async function checkItemsAreAlike(
   group: ExaminedCommand,
   project: ExaminedProject,
-): Promise<Command[]> {
+): Promise<CommandInFolder[]> {
   const { spec, caller, projectLists } = group;
-  const checkItem = async (command: Command): Promise<Command[]> => {
+  const checkItem = async (command: Command): Promise<CommandInFolder[]> => {
     const classified = await classifyIn(group, command);
     const tasks = group.tasks && (await examineTasks(classified, caller, projectLists));
     if (!(await isLikeGroup({ classified, tasks }, group, project))) throw notAlike();
-    return (tasks ?? classified).rerun === 'harmless' ? [lineChecksOf(command).command] : [];
+    if ((tasks ?? classified).rerun !== 'harmless') return [];
+    const { known } = await expandLine({ ...group, classified });
+    return [{ cwd: spec.cwd, command: lineChecksOf(command).command, known }];
   };
   return (await Promise.all((spec.group?.commands ?? []).map(checkItem))).flat();
 }
@@ -36,13 +39,11 @@ export async function checkItemsAreAlike(
  * @throws MeshError `refused` if they have yet to be tried singly
  */
 export function nodesUnfitForGroup(
-  { spec: { cwd } }: ExaminedCommand,
-  checks: readonly Command[],
-  lockfiles: string,
+  checks: readonly CommandInFolder[],
+  { lockfilesOn }: ExaminedProject,
   { track }: PreparationContext,
 ): Refusals {
-  const items = checks.map((command) => ({ cwd, command }));
-  const unfit = track.nodesUnfitForGroup(items, lockfiles);
+  const unfit = track.nodesUnfitForGroup(checks, lockfilesOn);
   if (unfit === null) throw notAlike();
   return unfit;
 }

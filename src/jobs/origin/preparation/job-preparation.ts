@@ -25,7 +25,6 @@ import {
 import { isInheritedVariable } from '../../../protocol/jobs/inherited-variables.ts';
 import {
   type ClientEnvironment,
-  type Command,
   isItemOfBatch,
   type JobSpec,
   spreadsToHomes,
@@ -36,6 +35,7 @@ import { type JobId, namesOf, type NodeId } from '../../../util/index.ts';
 import { howToSendFolder, howToUseHome } from '../../rules/folder-advice.ts';
 import type { Refusals, Submission } from '../../rules/scheduling/origin-job.ts';
 import { mayGetSecondTry, nodesWithFullDisk, trackedSpecOf } from '../../rules/tries/first-try.ts';
+import type { CommandInFolder } from '../history/track-store.ts';
 import { checkCommand } from './check-command.ts';
 import {
   type ContainerUse,
@@ -68,10 +68,11 @@ export interface PreparedJob extends Submission, LineNature {
   readonly isInCompiledProject?: boolean;
   /** It stays here since it has failed on another node, and no file has changed since. */
   readonly isRepeat?: boolean;
-  /** The hash of the project's lockfiles, for which a pass on another node counts. */
+  /** The hash of the project's lockfiles, with which a node is avoided. */
   readonly lockfiles?: string;
+  readonly lockfilesOn?: ExaminedProject['lockfilesOn'];
   readonly checks?: ExaminedCommand['checks'];
-  /** For a part of a line: variables that the line's pass was not sent, but that no source names. */
+  /** The variables that the passes of its checks were not sent, but that no source names. */
   readonly harmlessVariables?: readonly string[];
   readonly states?: ExaminedCommand['states'];
   readonly workForm?: ExaminedCommand['workForm'];
@@ -114,8 +115,10 @@ export async function prepareJob(
   const checksOfGroup = group === undefined ? [] : await checkItemsAreAlike(command, project);
 
   const environments = await environmentNeedsOf(command, project, context);
+  const tracked = trackedSpecOf(spec, command.checks);
   const ofEarlierRuns = command.routing.isFreeToChoose
-    ? context.track.whyHere(spec, trackedSpecOf(spec, command.checks))
+    ? (context.track.whyHere(spec, tracked) ??
+      (await context.triesByHand.whyUneditedStays(tracked)))
     : null;
   const { locks, settingsFault } = await locksOf(command);
   const ofLocks = whyLockStays(locks, command, project);
@@ -161,6 +164,7 @@ export async function prepareJob(
     harmlessVariables,
     states: command.states,
     workForm: command.workForm,
+    lockfilesOn: project.lockfilesOn,
     ...(project.lockfiles !== '' && { lockfiles: project.lockfiles }),
     ...(containers !== null && { containers }),
     ...(spec.compared && { forComparison: comparisonFactsOf(findings, locks) }),
@@ -278,17 +282,16 @@ const placementByWords = (spec: JobSpec, classified: Classification) => ({
 
 /** The nodes that earlier runs speak against. Only automatic routing heeds that. */
 async function leftOutNodes(
-  { command, project: { lockfiles } }: Findings,
+  { command, project }: Findings,
   placement: PlacementRequest,
-  checksOfGroup: readonly Command[],
+  checksOfGroup: readonly CommandInFolder[],
   context: PreparationContext,
 ): Promise<Refusals> {
   const { spec, routing, checks } = command;
   const { track, origin } = context;
   if (!routing.isFreeToChoose || placement.reasonToStay !== undefined) return new Map();
 
-  if (spec.group !== undefined)
-    return nodesUnfitForGroup(command, checksOfGroup, lockfiles, context);
+  if (spec.group !== undefined) return nodesUnfitForGroup(checksOfGroup, project, context);
 
   const mayRunHere = mayGetSecondTry(spec, placement, command) && origin.canRunHere(placement);
   const unfit = mayRunHere && checks ? track.nodesUnfitForFirstTry(checks) : [];
@@ -298,19 +301,20 @@ async function leftOutNodes(
   return new Map([...onTrial, ...failedWrongly]);
 }
 
-/** Mostly a part is sent the same variables as its suite was, and nothing has to be searched. */
+/** Mostly a check is sent the same variables as in its pass, and nothing has to be searched. */
 async function harmlessVariablesOf(
-  { command, project: { roots, lockfiles }, reasonsToStay }: Findings,
+  { command, project: { roots, lockfilesOn }, reasonsToStay }: Findings,
   { track, origin, environments }: PreparationContext,
 ): Promise<string[]> {
   const mayLeave = command.routing.isFreeToChoose && firstReason(reasonsToStay) === null;
-  if (!mayLeave || command.checks?.tests === undefined || roots === null) return [];
+  if (!mayLeave || command.checks?.known === undefined || roots === null) return [];
 
-  const part = trackedSpecOf(command.spec, command.checks);
+  const line = trackedSpecOf(command.spec, command.checks);
   const names = origin.candidates().flatMap(({ id }) => {
-    if (!track.hasPassedWholeOn(part, id, lockfiles)) return [];
+    const lockfiles = lockfilesOn?.(id) ?? '';
+    if (!track.hasPassedChecksOn(line, id, lockfiles)) return [];
     const sent = environments.forNode(id, command)?.names ?? [];
-    return track.variablesNewToWholes(part, id, lockfiles, sent);
+    return track.variablesNewToChecks(line, id, lockfiles, sent);
   });
   return names.length === 0 ? [] : environments.unnamedIn(roots, [...new Set(names)]);
 }

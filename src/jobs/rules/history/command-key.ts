@@ -1,13 +1,14 @@
 // Tells which commands are the same, for each purpose. The keys are hashes, since words may hold
-// secrets. They lie on users' disks, so none may change. All ignore what `normalised` leaves out.
+// secrets. They lie on users' disks, so none may change. All but the last ignore what `normalised`
+// leaves out.
 //
 // key          is for                    also ignores
 // exact        durations, memory         nothing
 // general      durations, memory         numbers, as in `shard 3 of 8`
 // kind         usual times, cores        named files and tests, and filters of output
 // EvidenceKey  long work here            nothing, or all that is not in the line's `WorkForm`
-// CommandId    passes, failures, marks   nothing
-// PartsKey     trust in parts of a line  all but its `TestSelection` and `--env`
+// CommandId    what is known of a line   nothing
+// CheckKey     what is known of a check  all but the `identity` of a `KnownCheck`
 import type { Command } from '../../../protocol/jobs/job-spec.ts';
 import type { Branded } from '../../../util/index.ts';
 
@@ -22,7 +23,7 @@ export interface ProjectLocation {
 export type DurationKeys = Readonly<Record<'exact' | 'general' | 'kind', string>>;
 export type EvidenceKey = Branded<'EvidenceKey'>;
 export type CommandId = Branded<'CommandId'>;
-export type PartsKey = Branded<'PartsKey'>;
+export type CheckKey = Branded<'CheckKey'>;
 
 /** Commands that differ only after so many characters have the same key. */
 const KEYED_CHARS_MAX = 4096;
@@ -52,11 +53,15 @@ export const evidenceKeyOf = (place: ProjectLocation, command: Command) =>
 export const evidenceKeyOfForm = (place: ProjectLocation, words: readonly string[]) =>
   evidenceHash({ ...place, prefix: '/' }, words.join(' '));
 
-/** Null if the key would not cover all words. */
-export function partsKeyOf(place: ProjectLocation, words: readonly string[]): PartsKey | null {
-  const text = ['parts of', ...words].join(' ');
-  return text.length > KEYED_CHARS_MAX ? null : (exactHash(place, text) as PartsKey);
+/** A check names its own folder, so its key is the same in all folders of all work trees. */
+export function checkKeyOf({ id, root }: ProjectLocation, identity: readonly string[]): CheckKey {
+  const words = identity.map((word) => (root === '/' ? word : word.replaceAll(root, '.')));
+  return fingerprint(`check ${id}\n${JSON.stringify(words)}`) as CheckKey;
 }
+
+/** The key of one fact about a check. It begins with that of the check, so that all can be found. */
+export const keyWithin = (check: CheckKey, fact: unknown): string =>
+  `${check}:${fingerprint(JSON.stringify(fact))}`;
 
 /** Stands for the name of a variable beside a pass. */
 export const variableHashOf = (name: string): string => fingerprint(`variable ${name}`);

@@ -1,12 +1,12 @@
 // The rules of first and second tries, by which `src/jobs/verdict` decides.
 //
-// A failure elsewhere counts only if that node has passed the command before, or a line of which it
-// is a part, and if its tests print no new sign of lack (`signs-of-lack.ts`). Otherwise the origin
+// A failure elsewhere counts only if that node has passed the line before, or all its checks in
+// other lines, and if its tests print no new sign of lack (`signs-of-lack.ts`). Otherwise the origin
 // runs the job here, and only that result counts. It does the same for a pass that has skipped more
 // tests than this machine is known to skip, for a failure on a disk that is nearly full, for a build
 // on any node that passes, but whose products don't become the ones here, and for a command that
 // left unasked, and whose changes are held. With `jobs.second_try = "if_lacking"`, every check is
-// treated like a part.
+// treated as if other lines had passed it.
 //
 // T1 Only a check or a build whose node meshwork has chosen gets a second try.
 // T2 It gets one only after its checks have failed by themselves, or have not told how they ended,
@@ -73,10 +73,10 @@ export const nodesWithFullDisk = (nodes: readonly Candidate[]): NodeId[] =>
   nodes.filter(({ load }) => load?.low_disk_bytes !== undefined).map(({ id }) => id);
 
 /** The job as the track record knows it. */
-export type TrackedSpec = JobSpec & Pick<LineChecks, 'tests'>;
+export type TrackedSpec = JobSpec & Pick<LineChecks, 'known'>;
 
 export const trackedSpecOf = (spec: JobSpec, checks: LineChecks | undefined): TrackedSpec =>
-  checks === undefined ? spec : { ...spec, command: checks.command, tests: checks.tests };
+  checks === undefined ? spec : { ...spec, command: checks.command, known: checks.known };
 
 /** timeout(1) ends with this code when it has ended its command. */
 const TIMEOUT_CODE = 124;

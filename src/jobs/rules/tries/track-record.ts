@@ -1,6 +1,6 @@
 // What experience has shown of commands: where each has passed, which nodes have failed it wrongly,
 // whether it fails here, how many tests it skips here, and whether it is marked to stay here. A command
-// is known by a key, which may also stand for a unit of a suite, or for all parts of a line.
+// is known by a key, which may also stand for a unit of a suite, or for some tests of a check.
 import { z } from 'zod';
 import { append, RecentMap } from '../../../util/index.ts';
 
@@ -40,15 +40,25 @@ const circumstancesSchema = z.object({
 });
 export type Circumstances = z.infer<typeof circumstancesSchema>;
 
+/** The keys of the paths that some checks run, and of these with all the folders that hold them. */
+const reachSchema = z.object({ ends: z.array(z.string()), ways: z.array(z.string()) });
+export type Reach = z.infer<typeof reachSchema>;
+
+const overlap = (one: Reach, other: Reach): boolean =>
+  one.ends.some((end) => other.ways.includes(end)) ||
+  other.ends.some((end) => one.ways.includes(end));
+
 const leftOutSchema = circumstancesSchema.extend({
   key: z.string(),
+  /** The node is also left out for all other commands that overlap with this. */
+  reach: reachSchema.optional(),
   node: z.string(),
   /** The node's disk was nearly full, so it is left out only while that lasts. */
   until_room: z.boolean().optional(),
   /** The node has not failed, but has skipped tests that run here. */
   has_skipped: z.boolean().optional(),
 });
-type LeftOut = z.infer<typeof leftOutSchema>;
+export type LeftOut = z.infer<typeof leftOutSchema>;
 
 /** Each list has its oldest entry first. */
 export const trackSnapshotSchema = z.object({
@@ -182,9 +192,11 @@ export class TrackRecord {
     return this.#marks.get(key);
   }
 
-  /** Whether `leftOutNodes` could name a node, so that the circumstances are worth finding out. */
-  hasWrongFailures(key: string): boolean {
-    return this.#leftOut.some((entry) => entry.key === key);
+  /** The wrong failures that concern a command, whether or not their circumstances still hold. */
+  wrongFailuresOf(key: string, reach?: Reach): LeftOut[] {
+    return this.#leftOut.filter(
+      (entry) => entry.key === key || (reach && entry.reach && overlap(reach, entry.reach)),
+    );
   }
 
   /**
@@ -192,12 +204,25 @@ export class TrackRecord {
    * @param circumstancesOf returns null for a node that is not known any more
    */
   leftOutNodes(key: string, circumstancesOf: (node: string) => Circumstances | null): string[] {
-    return this.#leftOut
-      .filter((entry) => entry.key === key && areUnchanged(entry, circumstancesOf(entry.node)))
+    return this.wrongFailuresOf(key)
+      .filter((entry) => areUnchanged(entry, circumstancesOf(entry.node)))
       .map(({ node }) => node);
   }
 
-  leftOutEntry(key: string, node: string): LeftOut | undefined {
+  /**
+   * The node has passed all tests of these paths, in whichever words.
+   * @returns whether that was news
+   */
+  endWrongFailuresAt(ends: readonly string[], node: string): boolean {
+    const before = this.#leftOut.length;
+    this.#leftOut = this.#leftOut.filter(
+      (entry) =>
+        entry.node !== node || entry.reach?.ends.every((one) => ends.includes(one)) !== true,
+    );
+    return this.#leftOut.length < before;
+  }
+
+  #leftOutEntry(key: string, node: string): LeftOut | undefined {
     return this.#leftOut.find((one) => one.key === key && one.node === node);
   }
 
@@ -220,7 +245,8 @@ export class TrackRecord {
     const kept = passes.filter((one) => !oldest.includes(one));
     this.#passed.set(key, kept.slice(-PASSES_PER_KEY_MAX));
 
-    const isNews = earlier?.sent !== pass.sent || this.leftOutEntry(key, node)?.until_room === true;
+    const isNews =
+      earlier?.sent !== pass.sent || this.#leftOutEntry(key, node)?.until_room === true;
     if (isNews) this.#removeLeftOut(key, node);
     const wasInDoubt = this.#doubts.delete(`${key} ${node}`);
     return this.#failing.delete(key) || isNews || wasInDoubt;
@@ -236,30 +262,32 @@ export class TrackRecord {
     key: string,
     node: string,
     { tools, lockfiles }: Circumstances,
-    { hasSkipped = false } = {},
+    { hasSkipped = false, reach }: { hasSkipped?: boolean; reach?: Reach | undefined } = {},
   ): void {
-    this.voidPass(key, node, lockfiles);
-    this.#leaveOut({ key, node, tools, lockfiles, ...(hasSkipped && { has_skipped: true }) });
+    this.voidPasses(node, (one) => one === key);
+    const how = { ...(hasSkipped && { has_skipped: true }), ...(reach && { reach }) };
+    this.#leaveOut({ key, node, tools, lockfiles, ...how });
   }
 
   /** The disk may have been the cause of a wrong failure, so the node keeps its pass. */
-  leaveOutUntilRoom(key: string, node: string, circumstances: Circumstances): void {
-    this.#leaveOut({ key, node, ...circumstances, until_room: true });
+  leaveOutUntilRoom(key: string, node: string, circumstances: Circumstances, reach?: Reach): void {
+    this.#leaveOut({ key, node, ...circumstances, until_room: true, ...(reach && { reach }) });
   }
 
-  voidPass(key: string, node: string, lockfiles: string): void {
-    if (this.hasPassedOn(key, node, lockfiles))
-      this.#passed.set(key, this.#otherPasses(key, node, lockfiles));
+  /** Forgets the node's passes of some keys, with any lockfiles. */
+  voidPasses(node: string, isVoid: (key: string) => boolean): void {
+    // A copy is walked, since setting a key moves it to the end.
+    for (const [key, passes] of Array.from(this.#passed).filter(([one]) => isVoid(one))) {
+      const ofOthers = passes.filter(({ id }) => id.split(' ')[0] !== node);
+      this.#passed.set(key, ofOthers);
+    }
   }
 
   /** Forgets what the node has passed, and for what it is left out. */
   forgetNode(node: string): void {
-    // A copy is walked, since setting a key moves it to the end.
-    for (const [key, passes] of Array.from(this.#passed)) {
-      const ofOthers = passes.filter(({ id }) => id.split(' ')[0] !== node);
-      this.#passed.set(key, ofOthers);
-      this.#signs.delete(`${key} ${node}`);
-    }
+    this.voidPasses(node, () => true);
+    for (const key of Array.from(this.#signs.keys()))
+      if (key.endsWith(` ${node}`)) this.#signs.delete(key);
     this.#leftOut = this.#leftOut.filter((entry) => entry.node !== node);
   }
 
@@ -281,7 +309,7 @@ export class TrackRecord {
    * @returns false if nothing did
    */
   unmark(key: string): boolean {
-    const hadWrongFailures = this.hasWrongFailures(key);
+    const hadWrongFailures = this.wrongFailuresOf(key).length > 0;
     this.#leftOut = this.#leftOut.filter((entry) => entry.key !== key);
     const wasMarked = this.#marks.delete(key);
     return this.#failing.delete(key) || wasMarked || hadWrongFailures;
@@ -328,7 +356,7 @@ export class TrackRecord {
   }
 }
 
-function areUnchanged(before: Circumstances, now: Circumstances | null): boolean {
+export function areUnchanged(before: Circumstances, now: Circumstances | null): boolean {
   if (now?.lockfiles !== before.lockfiles) return false;
 
   const toolsBefore = Object.entries(before.tools);

@@ -8,7 +8,7 @@ const unmarkHint = (id: string): string => `(\`${cliCommand(`unmark ${id}`)}\` r
 
 /** The reasons for which the plain failure of a first try counts. */
 const WHY_TRUSTED = {
-  part: 'where the whole suite has passed before',
+  check: 'where this check has passed before',
   setting: 'and second_try is "if_lacking"',
 };
 export type TrustReason = keyof typeof WHY_TRUSTED;
@@ -63,6 +63,13 @@ export const CODE_WOULD_BE_LOST =
 /** Follows "Runs locally:". */
 export const whyFailingStays = (id: string): string =>
   `it has failed or was cut off both on another node and here, and has not passed since ${unmarkHint(id)}`;
+
+/** Follows "Runs locally:". */
+export const WHY_UNEDITED_STAYS =
+  'it has failed both on another node and here, and no file has changed since';
+
+export const conftestText = (name: string): string =>
+  `The suite has passed on ${name}, but a conftest.py may leave this path out of it. Once a file of its folder has passed there, failures in that folder count`;
 
 /** Says why a job that runs shows no stdout, if its first try is the reason. */
 export function stdoutWaitsNotices({ state, executed_on: name, first_try }: JobRecord): string[] {

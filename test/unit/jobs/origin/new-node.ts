@@ -23,10 +23,10 @@ export const NEW_NODE: Omit<PreparationContext, 'directories' | 'machineLists' |
     longestS: () => null,
     worksLong: () => false,
   },
-  triesByHand: { whyHere: async () => null },
+  triesByHand: { whyHere: async () => null, whyUneditedStays: async () => null },
   track: {
-    hasPassedWholeOn: () => false,
-    variablesNewToWholes: () => [],
+    hasPassedChecksOn: () => false,
+    variablesNewToChecks: () => [],
     statesElsewhere: () => [],
     whyHere: () => null,
     leftOutNodes: async () => new Map(),

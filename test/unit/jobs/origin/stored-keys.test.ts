@@ -1,11 +1,10 @@
-// The keys of commands lie on users' disks. The source of 1.6.0 has written the files in STORED, by
-// the steps of `learn`. Don't write them anew with a later one.
+// The keys of commands lie on users' disks. The source of 1.6.0 has written the files in STORED, its
+// history by the steps of `learn`. Don't write them anew with a later one.
 import { cpSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { expect, it } from 'vitest';
 import { defaultClassLists } from '../../../../src/commands/rules/classes/class-lists.ts';
 import { walkCommand } from '../../../../src/commands/rules/shell/command-walk.ts';
-import { runnerCallOf, selectionOf } from '../../../../src/commands/rules/test-selection.ts';
 import { workFormOf } from '../../../../src/commands/rules/work-form.ts';
 import { HistoryStore } from '../../../../src/jobs/origin/history/history-store.ts';
 import { TrackStore } from '../../../../src/jobs/origin/history/track-store.ts';
@@ -14,6 +13,7 @@ import { jobRecord } from '../../../fixtures/job-record.ts';
 import { lineSpec } from '../../../fixtures/plain-spec.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 import { fakeNode } from '../../../fixtures/this-node.ts';
+import { trackedLine } from '../../../fixtures/tracked-lines.ts';
 
 const STORED = 'test/fixtures/jobs-of-1.6.0';
 const DESK = 'a'.repeat(52) as NodeId;
@@ -23,12 +23,11 @@ const cwd = '/p';
 
 const folder = temporaryFolders();
 
-function specOf(line: string, env = {}) {
-  const spec = lineSpec(line, { cwd, env });
+function specOf(line: string) {
+  const spec = lineSpec(line, { cwd });
   const walk = walkCommand(spec.command);
-  const call = runnerCallOf(walk.invocations, defaultClassLists, () => cwd);
   const form = workFormOf(walk, defaultClassLists, { cwd, resolve });
-  return { ...spec, form, ...(call && { tests: selectionOf(call, () => true) }) };
+  return { ...spec, form };
 }
 
 function storesIn(jobs: string) {
@@ -45,7 +44,7 @@ function storesIn(jobs: string) {
 }
 
 async function learn(jobs: string): Promise<void> {
-  const { history, track } = storesIn(jobs);
+  const { history } = storesIn(jobs);
   const passed = jobRecord({
     reason: 'exited',
     return_code: 0,
@@ -60,12 +59,6 @@ async function learn(jobs: string): Promise<void> {
   history.recordWork(cwd, named.command, 60, 1, named.form);
   history.recordWork(cwd, specOf('./simulate').command, 60, 1);
 
-  track.notePass(specOf('pytest'), TOWER, LOCKFILES);
-  track.notePass(specOf('vitest run', { SLOW: '1' }), TOWER, LOCKFILES);
-  track.noteWrongFailure(specOf('go test ./...'), TOWER, LOCKFILES);
-  track.noteFailureHere(specOf('make lint'));
-  track.mark(specOf('make mock'), 'it leaves processes running');
-  track.close();
   await history.close();
 }
 
@@ -77,16 +70,13 @@ function openStored() {
 
 const hashesIn = (path: string) => new Set(readFileSync(path, 'utf8').match(/"[0-9a-f]{16}"/g));
 
-it.each(['history.json', 'track-record.json'])(
-  '%s gets the keys that 1.6.0 gave it',
-  async (name) => {
-    const jobs = folder();
-    await learn(jobs);
-    expect([...hashesIn(join(jobs, name))]).toEqual(
-      expect.arrayContaining([...hashesIn(join(STORED, name))]),
-    );
-  },
-);
+it('history.json gets the keys that 1.6.0 gave it', async () => {
+  const jobs = folder();
+  await learn(jobs);
+  expect([...hashesIn(join(jobs, 'history.json'))]).toEqual(
+    expect.arrayContaining([...hashesIn(join(STORED, 'history.json'))]),
+  );
+});
 
 it.each([
   { line: 'pytest tests/b.py', seconds: null },
@@ -123,22 +113,9 @@ it.each([
   expect(openStored().track.hasPassedOn(specOf(line), TOWER, LOCKFILES)).toBe(hasPassed);
 });
 
-it.each([
-  { line: 'pytest -k adds', env: {}, isTrusted: true },
-  { line: 'pytest -k adds', env: { SLOW: '1' }, isTrusted: false },
-  { line: 'vitest run -t adds', env: { SLOW: '1' }, isTrusted: true },
-  { line: 'vitest run -t adds', env: {}, isTrusted: false },
-])(
-  'the track record of 1.6.0 trusts the part $line with $env: $isTrusted',
-  ({ line, env, isTrusted }) => {
-    expect(openStored().track.hasPassedWholeOn(specOf(line, env), TOWER, LOCKFILES)).toBe(
-      isTrusted,
-    );
-  },
-);
-
 it('a node that 1.6.0 has left out stays so', async () => {
-  const leftOut = await openStored().track.leftOutNodes(specOf('go test ./...'));
+  const line = await trackedLine('go test ./...', { cwd });
+  const leftOut = await openStored().track.leftOutNodes(line);
   expect([...leftOut.keys()]).toEqual([TOWER]);
 });
 

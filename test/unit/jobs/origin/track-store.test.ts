@@ -11,6 +11,7 @@ import { type NodeId, silentLogger } from '../../../../src/util/index.ts';
 import { lineSpec } from '../../../fixtures/plain-spec.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 import { fakeNode } from '../../../fixtures/this-node.ts';
+import { trackedLine } from '../../../fixtures/tracked-lines.ts';
 
 const folder = temporaryFolders();
 const [DESK, TOWER, ATTIC] = ['desk', 'tower', 'attic'] as [NodeId, NodeId, NodeId];
@@ -93,13 +94,9 @@ it('a damaged track record counts as empty', () => {
   expect(storeIn(jobs).hasPassedOn(CHECKS[0], TOWER)).toBe(false);
 });
 
-function testsOf(line: string, own: string[], wholes: string[][]) {
-  const tests = { own, wholes, ofRunner: { own, wholes, isAlone: true } };
-  return { ...commandOf(line), tests };
-}
-
-const SUITE = testsOf('pytest', ['pytest'], [['pytest']]);
-const PART = testsOf('pytest -k adds', ['pytest', '-k adds'], [['pytest', '-k adds'], ['pytest']]);
+const SUITE = await trackedLine('pytest', { cwd: '/' });
+const PART = await trackedLine('pytest -k adds', { cwd: '/' });
+const WITH_VARIABLE = await trackedLine('pytest -k adds', { cwd: '/', env: { SLOW: '1' } });
 
 function withPassedSuite(secondTry: Setting = true): TrackStore {
   const store = storeIn(folder(), secondTry);
@@ -109,7 +106,7 @@ function withPassedSuite(secondTry: Setting = true): TrackStore {
 }
 
 it('a node that has passed a suite is trusted with its parts', () => {
-  expect(withPassedSuite().hasPassedWholeOn(PART, TOWER, 'lockfiles')).toBe(true);
+  expect(withPassedSuite().hasPassedChecksOn(PART, TOWER, 'lockfiles')).toBe(true);
 });
 
 it.each([
@@ -117,44 +114,35 @@ it.each([
   { when: 'with other lockfiles', part: PART, node: TOWER, lockfiles: 'changed' },
   {
     when: 'with --env',
-    part: { ...PART, env: { SLOW: '1' } },
+    part: WITH_VARIABLE,
     node: TOWER,
     lockfiles: 'lockfiles',
   },
 ])('the pass of a suite says nothing of a part $when', ({ part, node, lockfiles }) => {
-  expect(withPassedSuite().hasPassedWholeOn(part, node, lockfiles)).toBe(false);
-});
-
-it('a suite that also lints or measures vouches for the parts of its plain form', () => {
-  const measured = testsOf('pytest --cov', ['pytest', '--cov'], [['pytest', '--cov']]);
-  const suite = { ...measured, tests: { ...measured.tests, plain: ['pytest'] } };
-  const store = storeIn(folder());
-  store.notePass(suite, TOWER, 'lockfiles');
-  store.close();
-  expect(store.hasPassedWholeOn(PART, TOWER, 'lockfiles')).toBe(true);
+  expect(withPassedSuite().hasPassedChecksOn(part, node, lockfiles)).toBe(false);
 });
 
 it('with second_try = "exact", no node is trusted with a part', () => {
-  expect(withPassedSuite('exact').hasPassedWholeOn(PART, TOWER, 'lockfiles')).toBe(false);
+  expect(withPassedSuite('exact').hasPassedChecksOn(PART, TOWER, 'lockfiles')).toBe(false);
 });
 
-it('a suite keeps its own pass when its node has failed a part wrongly', () => {
+it('a suite loses its own pass when its node has failed a part wrongly', () => {
   const store = withPassedSuite();
   store.noteWrongFailure(PART, TOWER, 'lockfiles');
-  expect(store.hasPassedOn(SUITE, TOWER, 'lockfiles')).toBe(true);
+  expect(store.hasPassedOn(SUITE, TOWER, 'lockfiles')).toBe(false);
 });
 
 it('a node that has failed a suite wrongly is no longer trusted with its parts', () => {
   const store = withPassedSuite();
   store.noteWrongFailure(SUITE, TOWER, 'lockfiles');
-  expect(store.hasPassedWholeOn(PART, TOWER, 'lockfiles')).toBe(false);
+  expect(store.hasPassedChecksOn(PART, TOWER, 'lockfiles')).toBe(false);
 });
 
 it.each([
   { use: 'passes', step: (store: TrackStore) => store.notePass(PART, TOWER, 'lockfiles') },
   {
     use: 'is trusted',
-    step: (store: TrackStore) => store.hasPassedWholeOn(PART, TOWER, 'lockfiles'),
+    step: (store: TrackStore) => store.hasPassedChecksOn(PART, TOWER, 'lockfiles'),
   },
 ])('a part that $use keeps the pass of its suite from being pushed out', ({ step }) => {
   const store = withPassedSuite();
@@ -163,7 +151,7 @@ it.each([
     if (count === PASSED_KEYS_MAX / 2) step(store);
   }
   store.close();
-  expect(store.hasPassedWholeOn(SUITE, TOWER, 'lockfiles')).toBe(true);
+  expect(store.hasPassedChecksOn(SUITE, TOWER, 'lockfiles')).toBe(true);
 });
 
 function afterSuiteWasSent(...runs: string[][]): string {
@@ -177,7 +165,12 @@ function afterSuiteWasSent(...runs: string[][]): string {
 
 it("the next daemon knows which variables a node's last pass of the suite was not sent", () => {
   const store = storeIn(afterSuiteWasSent([], ['EDITOR']));
-  expect(store.variablesNewToWholes(PART, TOWER, '', ['EDITOR', 'RUN_E2E'])).toEqual(['RUN_E2E']);
+  expect(store.variablesNewToChecks(PART, TOWER, '', ['EDITOR', 'RUN_E2E'])).toEqual(['RUN_E2E']);
+});
+
+it('a variable that only shapes the output is not new, as `CI=1` behind a shim', () => {
+  const store = storeIn(afterSuiteWasSent([]));
+  expect(store.variablesNewToChecks(PART, TOWER, '', ['CI', 'NO_COLOR'])).toEqual([]);
 });
 
 it('the track record holds no name of a variable', () => {
@@ -348,7 +341,7 @@ it('a record of 1.8.0 with an alike failure keeps its passes', () => {
 it('an alike failure of 1.8.0 earns its node no trust', () => {
   const store = storeAfter180();
   expect(store.hasPassedOn(SUITE, TOWER)).toBe(false);
-  expect(store.hasPassedWholeOn(SUITE, TOWER)).toBe(false);
+  expect(store.hasPassedChecksOn(SUITE, TOWER)).toBe(false);
   expect(store.trustsWithoutPass(SUITE, TOWER)).toBe(false);
 });
 
@@ -356,7 +349,7 @@ function afterPassedRepeatOfPart(): string {
   const jobs = folder();
   const store = storeIn(jobs);
   store.notePass(SUITE, TOWER);
-  store.endTrust(PART, TOWER, '');
+  store.endTrust(PART, TOWER);
   store.close();
   return jobs;
 }

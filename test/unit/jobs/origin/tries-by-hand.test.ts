@@ -71,3 +71,16 @@ it('a repeat that was cancelled does not say that it has failed', async () => {
   const { tries } = await afterFailure();
   expect(tries.onEndedHere(CHECK, { kind: 'cancelled', code: null, signal: null }, '')).toEqual([]);
 });
+
+it('a line whose tries have both failed stays here while no file changes', async () => {
+  const { tries } = await afterFailure();
+  tries.onFailedOnBoth(CHECK);
+  expect(await tries.whyUneditedStays(CHECK)).not.toBeNull();
+});
+
+it('a pass here ends the note that both tries have failed', async () => {
+  const { tries } = await afterFailure();
+  tries.onFailedOnBoth(CHECK);
+  tries.onEndedHere(CHECK, { kind: 'exited', code: 0 });
+  expect(tries.hasFailedOnBoth(CHECK)).toBe(false);
+});

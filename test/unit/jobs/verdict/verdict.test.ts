@@ -69,7 +69,7 @@ const printed = (skipped: number, ...hashes: string[]): Case => ({
   output: { isCut: false, skipped, signs: { hashes, areOnlyOfModules: false } },
 });
 const PASSED_LINE = first({ isPassedLine: true });
-const PART = first({ trust: 'part' });
+const PART = first({ trust: 'check' });
 
 function second(outcome: FailedTry['outcome'], more: Partial<SecondTry> = {}): Case {
   const failed = { attempt: 1, node: TOWER, name: 'tower', outcome, lockfiles: '', kept: null };
@@ -105,14 +105,14 @@ it.each<[string, Case[], Verdict['follows'], string[], string?]>([
   ['a failed first try', [first(), exit(1)], 'again here', []],
   ['a failed first try without time', [first(), exit(1), { leftMs: 10 }], 'stands', []],
   ['a failed first try that is given up', [first(), exit(1), { isGivenUp: true }], 'stands', []],
-  ['a failed part', [PART, exit(1), printed(0)], 'stands', [], 'whole suite has passed'],
+  ['a failed part', [PART, exit(1), printed(0)], 'stands', [], 'this check has passed'],
   ['a failed part with a sign of lack', [PART, exit(1), printed(0, 'new')], 'again here', []],
   [
     'a failed part with a known sign',
     [PART, exit(1), printed(0, 'harmless')],
     'stands',
     [],
-    'whole suite has passed',
+    'this check has passed',
   ],
   ['a passed line with a known sign', [PASSED_LINE, exit(1), printed(0, 'harmless')], 'stands', []],
   ['a passed line with a new sign', [PASSED_LINE, exit(1), printed(0, 'new')], 'again here', []],
@@ -215,6 +215,20 @@ it.each<[string, Case[], Verdict['follows'], string[], string?]>([
     'stands',
     [],
     'from now on',
+  ],
+  [
+    'the first failure of both tries',
+    [second(FAILED, { mayLeaveAfterEdit: true }), exit(1)],
+    'stands',
+    ['confirming try', 'first failure here'],
+    'and then here too',
+  ],
+  [
+    'a failure of both tries that a conftest.py has caused',
+    [second(FAILED, { isDoubtedForConftest: true }), exit(1)],
+    'stands',
+    ['confirming try', 'failure here'],
+    'a conftest.py may leave this path out',
   ],
   [
     'a second failure',

@@ -33,6 +33,7 @@ export const SURVEY: Survey = {
   installed: [],
   lockfiles: [],
   lockfileHash: '',
+  hashesByLockfile: new Map(),
   home: '/home/ann',
   workTrees: [],
   settings: [],

@@ -91,8 +91,8 @@ it('a track record keeps only its newest entries', () => {
   });
   expect(record.hasPassedOn('0', 'tower', 'one')).toBe(false);
   expect(record.hasPassedOn(`${PASSED_KEYS_MAX}`, 'tower', 'one')).toBe(true);
-  expect(record.hasWrongFailures('0')).toBe(false);
-  expect(record.hasWrongFailures(`${LEFT_OUT_MAX}`)).toBe(true);
+  expect(record.wrongFailuresOf('0')).toHaveLength(0);
+  expect(record.wrongFailuresOf(`${LEFT_OUT_MAX}`)).toHaveLength(1);
 });
 
 it('of the counts of skips that were stored by lockfiles, the newest holds', () => {

@@ -1,9 +1,8 @@
+import { chmodSync } from 'node:fs';
+import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { testSelectionOf } from '../../../src/commands/index.ts';
-import { defaultClassLists } from '../../../src/commands/rules/classes/class-lists.ts';
-import { walkCommand } from '../../../src/commands/rules/shell/command-walk.ts';
-import { SmallFileReader } from '../../../src/platform/files/small-file-reader.ts';
 import { temporaryFolders, writeTree } from '../../fixtures/temporary-folder.ts';
+import { TOWER, trackedLine, trackOfProject } from '../../fixtures/tracked-lines.ts';
 
 const folder = temporaryFolders();
 
@@ -17,31 +16,43 @@ const SCRIPTS: Readonly<Record<string, string>> = {
   'test:nx': 'nx test web',
 };
 
-async function isPartOf(
-  line: string,
-  whole: string,
-  files = {},
-  known = SCRIPTS,
-): Promise<boolean> {
+const PROGRAMS = ['.venv', '.venv39'].flatMap((one) => [`${one}/bin/python`, `${one}/bin/pytest`]);
+
+/** The shell of its user has activated `.venv`. */
+function project(files = {}, scripts = SCRIPTS) {
   const cwd = folder();
-  const manifests = {
-    'package.json': JSON.stringify({ scripts: known }),
-    'Cargo.toml': '[package]',
+  const manifest = JSON.stringify({ scripts });
+  writeTree(cwd, {
+    'package.json': manifest,
+    'web/package.json': manifest,
+    'Cargo.toml': '[package]\nname = "app"',
+    'go.mod': '',
+    'pyproject.toml': '',
+    '.venv/pyvenv.cfg': '',
+    '.venv39/pyvenv.cfg': '',
+    ...Object.fromEntries(PROGRAMS.map((path) => [path, ''])),
+    ...files,
+  });
+  for (const path of PROGRAMS) chmodSync(join(cwd, path), 0o755);
+
+  const track = trackOfProject(cwd, folder());
+  const read = (line: string) =>
+    trackedLine(line.replaceAll('PROJECT', cwd), { cwd }, { PATH: `${cwd}/.venv/bin` });
+  return {
+    track,
+    read,
+    pass: async (line: string) => track.notePass(await read(line), TOWER),
+    failWrongly: async (line: string) => track.noteWrongFailure(await read(line), TOWER, ''),
+    isTrusted: async (line: string) => track.hasPassedChecksOn(await read(line), TOWER),
+    whyAvoided: async (line: string) =>
+      (await track.leftOutNodes(await read(line))).get(TOWER)?.[0]?.text,
   };
-  writeTree(cwd, { ...manifests, ...files });
-  const scripts = (name: string): string | null => known[name] ?? null;
-  const selectionOf = (text: string) => {
-    const command = { kind: 'line', line: text.replaceAll('PROJECT', cwd) } as const;
-    const { invocations } = walkCommand(command, {
-      scripts,
-      scriptsAt: (_, name) => scripts(name),
-    });
-    return testSelectionOf(invocations, { cwd, reader: new SmallFileReader() }, defaultClassLists);
-  };
-  const ofWhole = await selectionOf(whole);
-  const passed = [ofWhole?.own, ofWhole?.plain].map((words) => words?.join(' '));
-  const wholes = (await selectionOf(line))?.wholes ?? [];
-  return wholes.some((words) => passed.includes(words.join(' ')));
+}
+
+async function isPartOf(line: string, whole: string, files = {}, scripts = SCRIPTS) {
+  const { pass, isTrusted } = project(files, scripts);
+  await pass(whole);
+  return isTrusted(line);
 }
 
 it.each([
@@ -71,6 +82,25 @@ it.each([
   ['pytest -m slow tests/test_x.py', 'pytest -m slow'],
   ['uv run pytest tests/test_x.py --maxfail 1', 'uv run pytest'],
   ['python3 -m pytest tests/unit', 'python3 -m pytest'],
+  ['npx vitest run x.test.ts', 'pnpm test'],
+  ['CI=1 NO_COLOR=1 npm t -s -- x.test.ts', 'npm run test'],
+  ['cd src && npx vitest run x.test.ts', 'cd src && npm test'],
+  ['./node_modules/.bin/vitest run -t adds', 'yarn test'],
+  ['node node_modules/.bin/jest --runInBand x.test.js', 'npm run test:jest'],
+  ['yarn jest x.test.js', 'npx --no-install jest'],
+  ['timeout 60 npx tsc', 'npm run test:jest'],
+  ['.venv/bin/pytest -ra --no-header', 'uv run pytest'],
+  ['python -m pytest tests/test_x.py', 'pytest --cov -q'],
+  ['uv run --frozen python -m pytest -p no:cacheprovider', '.venv/bin/python -m pytest'],
+  ['source .venv39/bin/activate && pytest -k adds', '.venv39/bin/pytest'],
+  ['cd tests && pytest test_x.py', 'pytest'],
+  ['pytest tests/test_a.py', 'pytest tests/test_a.py tests/test_b.py'],
+  ['pytest tests/test_a.py::Sums::test_a', 'pytest tests/test_a.py::Sums'],
+  ['cd pkg/x && go test -timeout 30s', 'go test -race -cover ./...'],
+  ['node --test test/a.js --test-name-pattern=adds', 'node --test'],
+  ['node --test --test-reporter=dot src/a.test.js', 'node --test src/*.test.js'],
+  ['node --test src/a/b.test.js', 'node --test "src/**/*.test.js"'],
+  ['RUST_BACKTRACE=1 cargo test -p app --lib adds', 'cargo test'],
   ['source .venv/bin/activate && pytest -k adds', 'source .venv/bin/activate && pytest'],
   ['go test ./pkg/x -run TestA -v', 'go test ./...'],
   ['go test -count=1 -run=TestA ./pkg/...', 'go test -v ./...'],
@@ -116,16 +146,22 @@ it.each([
   ['npx vitest bench', 'npx vitest run'],
   ['npx vitest run $(git diff --name-only)', 'npx vitest run'],
   ['ls | xargs npx vitest run', 'ls | xargs npx vitest run'],
-  ['npx vitest run x.test.ts', 'pnpm test'],
-  ['CI=1 pnpm test x.test.ts', 'pnpm test'],
   ['cd web && pnpm test x.test.ts', 'pnpm test'],
   ['pnpm test x.test.ts && npx eslint .', 'pnpm test'],
   ['pnpm test:unit e2e/x.test.ts', 'pnpm test:unit'],
-  ['pnpm test:then-lint x.test.ts', 'pnpm test:then-lint'],
   ['pnpm test:turbo x.test.ts', 'pnpm test:turbo'],
   ['pnpm test:nx x.test.ts', 'pnpm test:nx'],
   ['npx jest --selectProjects unit e2e', 'npx jest --selectProjects unit'],
   ['pytest -m slow', 'pytest'],
+  ['python3.12 -m pytest', 'pytest'],
+  ['npx vitest@1 run', 'npx vitest run'],
+  ['npm run test:jest', 'npx jest'],
+  ['npx vitest run', 'npm run test:turbo'],
+  ['pytest', 'test -f skip || pytest'],
+  ['source .env.test && pytest', 'pytest'],
+  ['go test -race ./pkg/x', 'go test ./...'],
+  ['node --test scripts/by-hand.js', 'node --test'],
+  ['node --test e2e/a.test.js', 'node --test src/*.test.js'],
   ['.venv39/bin/pytest tests/test_x.py', '.venv/bin/pytest'],
   ['pytest tests/test_x.py', 'pytest -m "not slow"'],
   ['pytest tests/test_x.py', 'pytest --collect-only'],
@@ -161,7 +197,6 @@ it.each([
   ['go test ./internal/a', 'go test ./internal/'],
   ['go test ./internal/testdata/a', 'go test ./internal/...'],
   ['cd web && npx vitest run x.test.ts', 'npm test'],
-  ['cd src && npx vitest run x.test.ts', 'cd src && npm test'],
   ['SLOW=1 npx vitest run x.test.ts', 'npm test'],
   ['npx vitest run --browser x.test.ts', 'npm test'],
   ['npx -p vitest@1 vitest run x.test.ts', 'npm test'],
@@ -228,7 +263,7 @@ it.each<{ scripts: typeof SCRIPTS; isPart: boolean }>([
   { scripts: { test: 'vitest run --project unit' }, isPart: false },
   { scripts: { test: 'MOCK=1 vitest run' }, isPart: false },
   { scripts: { test: 'vitest run || true' }, isPart: false },
-  { scripts: { test: 'vitest run', pretest: 'mkdir -p out' }, isPart: false },
+  { scripts: { test: 'vitest run', pretest: 'mkdir -p out' }, isPart: true },
   { scripts: { test: 'vitest run --coverage' }, isPart: true },
   { scripts: { test: 'vitest run', pretest: 'npm run -s lint', lint: 'eslint .' }, isPart: true },
   { scripts: { test: 'tsc --noEmit && vitest run && prettier --check .' }, isPart: true },
@@ -237,9 +272,9 @@ it.each<{ scripts: typeof SCRIPTS; isPart: boolean }>([
   { scripts: { test: 'vitest run & eslint .' }, isPart: false },
   { scripts: { test: 'eslint . && MOCK=1 vitest run' }, isPart: false },
   { scripts: { test: 'eslint . && dotenv -e .env.test -- vitest run' }, isPart: false },
-  { scripts: { test: 'vitest run', pretest: 'npm run seed', seed: 'node db.js' }, isPart: false },
-  { scripts: { test: 'vitest run', pretest: 'npm run unknown' }, isPart: false },
-  { scripts: { test: 'vitest run', pretest: 'cargo build' }, isPart: false },
+  { scripts: { test: 'vitest run', pretest: 'npm run seed', seed: 'node db.js' }, isPart: true },
+  { scripts: { test: 'vitest run', pretest: 'npm run unknown' }, isPart: true },
+  { scripts: { test: 'vitest run', pretest: 'cargo build' }, isPart: true },
   { scripts: { test: 'npm run unit', unit: 'vitest run || true' }, isPart: false },
 ])('with $scripts, `npm test` covers `npx vitest run FILE`: $isPart', async (row) => {
   const line = 'npx vitest run src/x.test.ts';
@@ -256,9 +291,142 @@ it.each([
 
 it.each([
   { manifest: '[[test]]\nname = "e2e"\ntest = false\n' },
-  { manifest: '[workspace]\nmembers = ["api"]\n' },
+  { manifest: '[workspace]\nmembers = ["crates/*"]\n' },
   { manifest: '' },
 ])('with $manifest in Cargo.toml, a target is no part of `cargo test`', async ({ manifest }) => {
-  const files = { 'Cargo.toml': manifest };
+  const files = { 'Cargo.toml': manifest, 'crates/api/Cargo.toml': '[[test]]\ntest = false' };
   expect(await isPartOf('cargo test --test e2e', 'cargo test', files)).toBe(false);
+});
+
+it.each([
+  { line: 'cargo test -p api --lib', whole: 'cargo test', root: '', isPart: true },
+  { line: 'cd api && cargo test adds', whole: 'cargo test -p api', root: '', isPart: true },
+  { line: 'cargo test', whole: 'cargo test -p api', root: '', isPart: false },
+  { line: 'cargo test -p api', whole: 'cargo test', root: 'default-members = []', isPart: false },
+  { line: 'cargo test -p api', whole: 'cargo test', root: '[package]\nname = "a"', isPart: false },
+  { line: 'cargo test', whole: 'cargo test --all', root: '[package]\nname = "a"', isPart: true },
+])('in a workspace with $root, `$line` is a part of `$whole`: $isPart', async (row) => {
+  const files = {
+    'Cargo.toml': `[workspace]\nmembers = ["api"]\n${row.root}`,
+    'api/Cargo.toml': '[package]\nname = "api"',
+  };
+  expect(await isPartOf(row.line, row.whole, files)).toBe(row.isPart);
+});
+
+it.each([
+  { makefile: 'test:\n\t@pytest -q', isEarned: true },
+  { makefile: 'RUN ?= uv run\ntest: lint\n\t$(RUN) pytest\nlint:\n\truff check', isEarned: true },
+  { makefile: '.PHONY: test\ntest:\n\tpytest', file: 'test/a', isEarned: true },
+  { makefile: 'test:\n\tpytest', file: 'test/a', isEarned: false },
+  { makefile: 'test:\n\t@-pytest', isEarned: false },
+  { makefile: '.IGNORE:\ntest:\n\tpytest', isEarned: false },
+  { makefile: 'test:\n\tpytest || true', isEarned: false },
+  { makefile: 'test:\n\tpytest | tee log', isEarned: false },
+  { makefile: 'test:\nifdef FULL\n\tpytest\nendif', isEarned: false },
+  { makefile: 'test:\n\tpytest $(ARGS)', isEarned: false },
+])('with $makefile and $file, `make -j2 test` earns pytest a pass: $isEarned', async (row) => {
+  const files = { Makefile: `${row.makefile}\n`, [row.file ?? 'README']: '' };
+  expect(await isPartOf('pytest -k adds', 'make -j2 test', files)).toBe(row.isEarned);
+});
+
+const MAKEFILE = { Makefile: 'test:\n\tpytest\n' };
+
+it('`make -i test` earns its runner no pass', async () => {
+  expect(await isPartOf('pytest', 'make -i test', MAKEFILE)).toBe(false);
+});
+
+it('a pass of its runner holds for a recipe that runs nothing else', async () => {
+  expect(await isPartOf('make -s test', 'pytest', MAKEFILE)).toBe(true);
+});
+
+it('a pass of its runner does not hold for a recipe that builds first', async () => {
+  const Makefile = 'test: lib.so\n\tpytest\nlib.so: lib.c\n\tgcc -o $@ lib.c\n';
+  expect(await isPartOf('make test', 'pytest', { Makefile })).toBe(false);
+});
+
+it.each([
+  { script: 'exec pytest "$@"', isEarned: true },
+  { script: 'set -eu\npytest\nruff check', isEarned: true },
+  { script: 'pytest\nruff check', isEarned: false },
+  { script: 'set -e\npytest && echo fine\nruff check', isEarned: false },
+])('the script $script earns pytest a pass: $isEarned', async ({ script, isEarned }) => {
+  const files = { 'test.sh': `#!/bin/sh\n${script}\n` };
+  expect(await isPartOf('pytest -k adds', './test.sh', files)).toBe(isEarned);
+});
+
+it('a line is not trusted before its `pretest` has passed', async () => {
+  const scripts = { test: 'vitest run', pretest: 'node seed.js' };
+  expect(await isPartOf('npm test', 'npx vitest run', {}, scripts)).toBe(false);
+});
+
+it('a line that earns its check no pass still earns one for its own words', async () => {
+  const { pass, read, track } = project({}, { test: 'vitest run || true' });
+  await pass('npm test');
+  expect(track.hasPassedOn(await read('npm test'), TOWER)).toBe(true);
+});
+
+it.each([
+  { line: 'pytest tests/test_b.py', isTrusted: true },
+  { line: 'pytest tests/e2e/test_b.py', isTrusted: false },
+])('a pass of one file settles the doubt of conftest.py for `$line`: $isTrusted', async (row) => {
+  const { pass, isTrusted } = project({ 'conftest.py': 'collect_ignore = ["tests/e2e"]' });
+  await pass('pytest');
+  await pass('pytest tests/test_a.py');
+  expect(await isTrusted(row.line)).toBe(row.isTrusted);
+});
+
+it.each([
+  { failed: 'npm run test', line: 'npm test', isAvoided: true },
+  { failed: 'npm run test', line: 'npx vitest run a.test.ts -t adds', isAvoided: true },
+  { failed: 'npx vitest run adds', line: 'npm test -- sums', isAvoided: true },
+  { failed: 'npx vitest run', line: 'npm run test:then-lint', isAvoided: true },
+  { failed: 'npx vitest run', line: 'npx vitest run $(cat list)', isAvoided: true },
+  { failed: 'npm run test:then-lint', line: 'npx eslint', isAvoided: false },
+  { failed: 'npm test', line: 'cd web && npm test', isAvoided: false },
+  { failed: 'pytest a/test_a.py -k adds', line: 'uv run pytest a -k other', isAvoided: true },
+  { failed: 'pytest a/test_a.py', line: 'make test', isAvoided: true },
+  { failed: 'pytest a/test_a.py', line: 'pytest a/test_b.py', isAvoided: false },
+  { failed: 'go test ./a -run X', line: 'go test ./...', isAvoided: true },
+  { failed: 'go test ./a', line: 'go test ./a/b', isAvoided: false },
+  { failed: 'cargo test --test api', line: 'cargo test adds', isAvoided: true },
+  { failed: 'cargo test --test api', line: 'cargo test --lib', isAvoided: false },
+])('a node that has failed `$failed` wrongly is avoided for `$line`: $isAvoided', async (row) => {
+  const { failWrongly, whyAvoided } = project(MAKEFILE);
+  await failWrongly(row.failed);
+  expect((await whyAvoided(row.line)) !== undefined).toBe(row.isAvoided);
+});
+
+it('after a wrong failure, the other lines of the check get a first try', async () => {
+  const { pass, failWrongly, isTrusted, read, track } = project();
+  await pass('pytest test_b.py');
+  await failWrongly('pytest test_a.py');
+  expect(await isTrusted('pytest test_b.py')).toBe(false);
+  expect(track.hasPassedOn(await read('pytest test_b.py'), TOWER)).toBe(false);
+});
+
+it('`unmark` ends an avoidance by the id that another line of the check is told', async () => {
+  const { failWrongly, whyAvoided, track } = project();
+  await failWrongly('npm run test');
+  track.unmark(/(?<=unmark )\w+/.exec((await whyAvoided('npm t')) ?? '')?.[0] ?? '');
+  expect(await whyAvoided('npm t')).toBeUndefined();
+});
+
+it.each([
+  { passed: 'npx vitest run', isAvoided: false },
+  { passed: 'npx vitest run -t adds', isAvoided: true },
+])('after a pass of `$passed` there, the node is still avoided: $isAvoided', async (row) => {
+  const { failWrongly, pass, whyAvoided } = project();
+  await failWrongly('npm test');
+  await pass(row.passed);
+  expect((await whyAvoided('npm test')) !== undefined).toBe(row.isAvoided);
+});
+
+it.each([
+  { counted: 'make test', line: 'python -m pytest tests/test_a.py', skips: 2 },
+  { counted: 'pytest tests/test_a.py', line: 'pytest', skips: 0 },
+  { counted: 'pytest && npx jest', line: 'pytest', skips: 0 },
+])('two skips of `$counted` here allow `$line` $skips', async ({ counted, line, skips }) => {
+  const { read, track } = project(MAKEFILE);
+  track.noteSkipsHere(await read(counted), 2, { isComplete: true });
+  expect(track.skipsHere(await read(line), TOWER)).toBe(skips);
 });

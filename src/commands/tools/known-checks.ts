@@ -1,0 +1,237 @@
+// Turns a line, with all that its scripts and recipes run, into its checks. `npm t`, `npx vitest run`
+// and `make test` may all come to the same one, and the track record then knows them as one.
+//
+// Each heavy command is a check. A call of make or of a script is none if its commands tell all that it
+// does. Otherwise it is a check of its own, beside those that were found in it.
+import { basename, dirname, join, resolve } from 'node:path';
+import { realPathOf } from '../../platform/files/small-file-reader.ts';
+import type { Variables } from '../../util/index.ts';
+import type { ClassLists } from '../rules/classes/class-lists.ts';
+import { isKnownTool } from '../rules/classes/evidence.ts';
+import { classifyInvocation } from '../rules/classes/invocation-class.ts';
+import { mustReach } from '../rules/flow.ts';
+import { ALL_TESTS, type KnownCheck, onlyShapesOutput } from '../rules/known-check.ts';
+import { type Invocation, isCalledByPath, type Step } from '../rules/shell/command-walk.ts';
+import { flowOfLine } from '../rules/shell/shell-flow.ts';
+import { optionsKeptBy, type WayToCall, wayToCall } from '../rules/shell/way-to-call.ts';
+import { runnerWordsOf } from '../rules/test-selection.ts';
+import { testRunOf } from '../rules/test-summaries.ts';
+import { withoutJobs } from '../rules/work-form.ts';
+import { wayOfProgram } from './environment-folders.ts';
+import { existingAmong, nearestWith } from './project-files.ts';
+import { selectedIn } from './suite-paths.ts';
+import { type Caller, directoryFrom, type ToolCall } from './tool-calls.ts';
+
+/** A line with more heavy commands is known only by its words. */
+const CHECKS_MAX = 64;
+/** More paths count as unknown ones. */
+const PATHS_MAX = 64;
+/** With any other option, make may skip a recipe or put up with its failure. */
+const PLAIN_OPTION =
+  /^(?:-[CfsBk]|-j\d*|--(?:silent|quiet|no-print-directory|keep-going|jobs\S*))$/;
+const ACTIVATE = /(?:^|\/)bin\/activate$/;
+/** A glob leaves a word's text as it is, and these don't. */
+const IS_COMPUTED = /[$`{~\u2026]/;
+const ALL_PARAMETERS = /^\$(?:@|\{@\})$/;
+
+export interface ExpandedLine extends Pick<Caller, 'calls' | 'env' | 'reader'> {
+  /** That of the line as it was typed. */
+  readonly course: Step;
+  readonly lists: ClassLists;
+  /** The variables of `--env`, which count like those on the line. */
+  readonly given: Variables;
+}
+
+/** Undefined if the line starts no test runner and no other known tool. */
+export async function knownChecksOf(line: ExpandedLine): Promise<KnownCheck[] | undefined> {
+  const work = line.calls.filter((call) => isWork(call, line.lists));
+  const counted = work.filter((call) => isCounted(call) && !isToldByItsCommands(call, work));
+  const isKnown = (call: ToolCall): boolean => kindOf(call, line.lists) !== 'unknown';
+  const checks = counted.flatMap(inEachFolder);
+  if (checks.length > CHECKS_MAX || !counted.some(isKnown)) return undefined;
+  return Promise.all(checks.map(({ call, folder }) => checkOf(call, folder, line)));
+}
+
+function kindOf({ invocation }: ToolCall, lists: ClassLists): KnownCheck['kind'] {
+  if (runsTests(invocation)) return 'tests';
+  return isKnownTool(invocation, lists) ? 'tool' : 'unknown';
+}
+
+const runsTests = (invocation: Invocation): boolean =>
+  runnerWordsOf(invocation) !== null || testRunOf([invocation]) !== undefined;
+
+const callersOf = ({ caller }: ToolCall): ToolCall[] =>
+  caller === undefined ? [] : [...callersOf(caller), caller];
+
+const isSourcing = ({ name }: Pick<Invocation, 'name'>): boolean =>
+  name === 'source' || name === '.';
+
+const activates = (call: Invocation): boolean =>
+  isSourcing(call) && ACTIVATE.test(call.args[0]?.text ?? '');
+
+/** A runner may itself be a script, whose commands are a part of its work. */
+function isWork(call: ToolCall, lists: ClassLists): boolean {
+  const { invocation, isRead } = call;
+  const isInner = callersOf(call).some(
+    (one) => activates(one.invocation) || kindOf(one, lists) !== 'unknown',
+  );
+  if (isInner || activates(invocation) || (invocation.onlyRunsOthers && !isRead)) return false;
+  return classifyInvocation(invocation, lists)?.class !== 'light';
+}
+
+const isOfRecipe = ({ isGuess, isOfTask }: ToolCall): boolean =>
+  isGuess !== true && isOfTask !== false;
+
+/** What makes a file, or only may run, is left to the call of make. */
+const isCounted = (call: ToolCall): boolean =>
+  runsTests(call.invocation) || [...callersOf(call), call].every(isOfRecipe);
+
+const hasPlainOptions = ({ program, words }: ToolCall): boolean =>
+  (program !== 'make' && program !== 'just') ||
+  words.every((word) => !word.startsWith('-') || PLAIN_OPTION.test(word));
+
+function isToldByItsCommands(call: ToolCall, work: readonly ToolCall[]): boolean {
+  const inner = work.filter(({ caller }) => caller === call);
+  const isRead = call.heededFlow !== undefined && call.isReadWhole === true;
+  return isRead && hasPlainOptions(call) && inner.length > 0 && inner.every(isOfRecipe);
+}
+
+/** One call stands for those of all packages that are alike. */
+function inEachFolder(call: ToolCall): { call: ToolCall; folder: string }[] {
+  const { caller, directories = [], invocation } = call;
+  if (caller === undefined || directories.length < 2 || !runsTests(invocation))
+    return [{ call, folder: call.folder }];
+  return directories.map((one) => ({ call, folder: directoryFrom(caller.folder, one) }));
+}
+
+async function checkOf(call: ToolCall, start: string, line: ExpandedLine): Promise<KnownCheck> {
+  const chain = [...callersOf(call), call];
+  const ways = chain.map((one) => wayTo(one, line));
+  const known = ways.filter((way) => way !== null);
+  const ownLaunchers = ways.at(-1)?.launchers ?? [];
+
+  const folder = await folderOfRun(call, start, ownLaunchers, line);
+  const args = argsOf(call, ways.at(-1));
+  const plainArgs = args.filter(({ dynamic, text }) => !dynamic || !IS_COMPUTED.test(text));
+  const words = runnerWordsOf({ program: call.program, args: plainArgs });
+  const isComputed =
+    plainArgs.length < args.length ||
+    call.invocation.pathsFromInput !== null ||
+    (words?.paths.length ?? 0) > PATHS_MAX;
+  const plain = words && (isComputed ? { ...words, paths: [] } : words);
+  const selected = plain && (await selectedIn(call.program, plain, folder, line.reader));
+
+  const variables = Object.entries({ ...line.given, ...call.variables })
+    .filter(([name]) => !onlyShapesOutput(name))
+    .map(([name, value]) => `${name}=${value}`)
+    .filter((one) => words?.syntax.defaultVariable !== one);
+  const sureties = await Promise.all(chain.map((one, at) => isSure(one, ways[at], line)));
+  return {
+    identity: [
+      call.program,
+      ...(await environmentOf(call, known, folder, line)),
+      selected?.top ?? folder,
+      ...variables.toSorted(),
+      ...(words?.others ?? withoutJobs(args).map(({ text }) => text)),
+    ],
+    kind: kindOf(call, line.lists),
+    paths: isComputed ? null : (selected?.paths ?? [ALL_TESTS]),
+    names: words?.names ?? [],
+    extras: selected?.extras ?? [],
+    isSure: !isComputed && sureties.every(Boolean),
+  };
+}
+
+/** Null for the commands of turbo and its like, which may take a result from their cache. */
+function wayTo(call: ToolCall, { course }: ExpandedLine): WayToCall | null {
+  const isTyped = call.caller === undefined;
+  const line = isTyped ? course : call.line;
+  return line === undefined ? null : wayToCall(call.invocation, line, isTyped);
+}
+
+/** Whether the call runs and passes whenever its caller, or else the typed line, passes. */
+async function isSure(
+  { invocation, caller }: ToolCall,
+  way: WayToCall | null | undefined,
+  { course, reader }: ExpandedLine,
+): Promise<boolean> {
+  if (way == null || way.isCodeHidden || (caller && !hasPlainOptions(caller))) return false;
+
+  const targets = caller?.reachedTasks ?? [];
+  const pathOf = (target: string): string => resolve(caller?.folder ?? '/', target);
+  const existing = await existingAmong(targets.map(pathOf), reader);
+  const flow =
+    caller === undefined
+      ? flowOfLine(course)
+      : caller.heededFlow?.(caller.words[0], (target) => existing.includes(pathOf(target)));
+  return (
+    flow !== undefined && mustReach(flow, (one) => one.kind === 'call' && one.call === invocation)
+  );
+}
+
+/** A package script runs at the top of its package, wherever in that it was called. */
+async function folderOfRun(
+  { invocation }: ToolCall,
+  folder: string,
+  launchers: WayToCall['launchers'],
+  { reader }: ExpandedLine,
+): Promise<string> {
+  const manager = launchers.findLast(({ script }) => script !== undefined)?.call;
+  if (invocation.scripts.length === 0 || manager?.directory !== invocation.directory) return folder;
+  return (await nearestWith('package.json', folder, reader)) ?? folder;
+}
+
+/** The words that really reach the program. */
+function argsOf({ invocation, caller }: ToolCall, way?: WayToCall | null): Invocation['args'] {
+  const kept = (way?.launchers ?? []).flatMap(({ call }) => optionsKeptBy(call));
+  const args = kept.reduce((left, option) => {
+    const at = left.findLastIndex(({ text }) => text === option);
+    return at < 0 ? left : left.toSpliced(at, 1);
+  }, invocation.args);
+
+  const changesParameters = ({ name, args: [first] }: Invocation): boolean =>
+    name === 'shift' || (name === 'set' && first?.text === '--');
+  if (caller?.course === undefined || way?.earlier.some(changesParameters) !== false) return args;
+  return args.flatMap((arg) => (ALL_PARAMETERS.test(arg.text) ? caller.invocation.args : arg));
+}
+
+/** Where the program comes from, and what its launchers and the files sourced before it may change. */
+async function environmentOf(
+  { invocation, name }: ToolCall,
+  ways: readonly WayToCall[],
+  folder: string,
+  { env, reader, calls }: ExpandedLine,
+): Promise<string[]> {
+  const pathIn = (call: Invocation, word = ''): string =>
+    resolve(calls.find((one) => one.invocation === call)?.folder ?? folder, word);
+  const words: string[] = [];
+  const bins = [env['PATH'] ?? ''];
+  for (const { earlier, launchers } of ways) {
+    for (const call of earlier) {
+      if (activates(call)) bins.unshift(dirname(pathIn(call, call.args[0]?.text)));
+      else if (isSourcing(call) || call.name === 'unset')
+        words.push(...call.argv.map(({ text }) => text));
+    }
+    for (const { call, wrapper, words: own } of launchers) {
+      words.push(...own);
+      if (wrapper?.environmentBy === undefined) continue;
+      const project = await nearestWith('.venv', folder, reader);
+      const environment = env[wrapper.environmentBy] ?? (project && join(project, '.venv'));
+      if (environment === null) words.push(call.name);
+      else bins.unshift(resolve(folder, environment, 'bin'));
+    }
+  }
+
+  const last = ways.at(-1)?.launchers.at(-1)?.call;
+  const starter = last?.program === 'python' ? last : invocation;
+  const typed = starter.argv[0]?.text ?? name;
+  if (typed.includes('node_modules/')) return words;
+
+  const program = isCalledByPath(starter) ? resolve(folder, typed) : typed;
+  const search = { path: bins.join(':'), reader, pyenv: { env, cwd: folder } };
+  const { environment, steps } = await wayOfProgram(program, search);
+  const lastFile = steps.at(-1)?.file ?? '';
+  const found = environment ?? (basename(lastFile).startsWith('python') ? lastFile : null);
+  if (found !== null) return [...words, await realPathOf(found)];
+  return program === name ? words : [...words, program];
+}
