@@ -1,14 +1,12 @@
 import { homedir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { matchesPath, pathPattern } from '../../util/index.ts';
-import { MakeVariables, namesInList } from '../rules/recipes/makefile.ts';
+import { DEPENDENCY_LIST, MakeVariables, namesInList } from '../rules/recipes/makefile.ts';
 import type { Caller, ToolCall } from './tool-calls.ts';
 
 export const INCLUDES_MAX = 64;
 const INCLUDE = /^ *[-s]?include[ \t]+(?![ \t]*[:?+]*=|[ \t]*:)((?:\\\n|.)*)/m;
 const IMPORT = /^(import|mod)\??(?:[ \t]+[\w-]+)?[ \t]+x?["']([^"'\n]+)["']/gm;
-/** Compilers write these anew in each build. They are large, and have no recipes. */
-const DEPENDENCY_LIST = /\.(?:d|Pl?o)$/;
 const GLOB = /[*?[]/;
 
 export type FileSearch = Pick<Caller, 'reader' | 'env'>;
@@ -25,7 +23,7 @@ export const includedPath = (folder: string, name: string, { env }: FileSearch):
     name.replace(/^(?:~|\$HOME|\$\{HOME\})(?=\/|$)/, () => env['HOME'] ?? homedir()),
   );
 
-/** Puts each included file in the place of its `include`. A name that can't be known is left out. */
+/** Puts each included file after its `include`. A name that can't be known is left out. */
 export async function withIncludes(
   own: string,
   call: Pick<ToolCall, 'folder' | 'operands'> & Partial<Pick<ToolCall, 'variables'>>,
@@ -54,7 +52,7 @@ export async function withIncludes(
   async function add(text: string, outer: readonly string[]): Promise<void> {
     for (const [at, piece] of text.split(INCLUDE).entries()) {
       const isList = at % 2 === 1;
-      if (!isList) pieces.push(piece);
+      pieces.push(isList ? `include ${piece}` : piece);
       for (const name of isList ? namesIn(piece).slice(0, INCLUDES_MAX) : []) {
         for (const path of await pathsFitting(includedPath(call.folder, name, search), search)) {
           if (outer.includes(path) || includes.length >= INCLUDES_MAX) continue;

@@ -2,7 +2,9 @@ import type { CommandArg } from '../../../settings/rules/command-pattern.ts';
 import type { Variables } from '../../../util/index.ts';
 import { isUsualGoal } from '../classes/names.ts';
 import { CONTAINER_CLIENTS } from '../environment/server-tools.ts';
+import { type Reach, reachOf } from './make-reach.ts';
 import type { Makefile, MakeVariables, Rule, RulesByTarget } from './makefile.ts';
+import { piecesOf, referenceAt } from './references.ts';
 
 const LINES_MAX = 256;
 /**
@@ -51,11 +53,19 @@ export function splitMakeOption(arg: CommandArg): CommandArg[] {
 }
 
 export function recipesOf(makefile: Makefile, firstTarget = makefile.firstTarget): Recipes {
-  const { goals, variables, rules, shellCommands, isGenerated } = makefile;
+  const { goals, variables, rules, isGenerated } = makefile;
 
   const defaultGoal = variables.values.get('.DEFAULT_GOAL') ?? firstTarget;
   const targets = goals.length > 0 ? goals : [variables.expand(defaultGoal).text.trim()];
-  const { lines, ofTasks, lacksRule, mayCompile, reachedTasks } = linesFor(targets, rules, mayMake);
+  const reach = reachOf(makefile, targets);
+  const { lines, ofTasks, lacksRule, mayCompile, reachedTasks } = linesFor(
+    targets,
+    withoutUnusedPatterns(rules, reach),
+    mayMake,
+  );
+  const shellCommands = makefile.shellCommands.flatMap(({ variable, command }) =>
+    reach.mayExpand(variable) ? command : [],
+  );
   const needed = new Set(linesFor(targets, rules, fitsPattern).lines);
   const distinctLines = [...new Set([...shellCommands, ...lines])].slice(0, LINES_MAX);
   const expanded = distinctLines.map((line) => variables.expand(line));
@@ -79,6 +89,15 @@ export function recipesOf(makefile: Makefile, firstTarget = makefile.firstTarget
     exported: exportedOf(variables),
     reachedTasks,
   };
+}
+
+const isPatternOrComputed = (target: string): boolean => /[%$]/.test(target);
+
+function withoutUnusedPatterns(rules: RulesByTarget, { mayUse }: Reach): RulesByTarget {
+  const entries = [...rules].map(
+    ([target, own]) => [target, isPatternOrComputed(target) ? own.filter(mayUse) : own] as const,
+  );
+  return new Map(entries.filter(([, own]) => own.length > 0));
 }
 
 const REMOVAL_AS_ARGUMENT = /,[\s@-]*((?:docker|podman) (?:\w+ )?(?:rmi?|stop|kill)) [^,;]*\$/g;
@@ -188,7 +207,7 @@ function linesFor(
   rules: RulesByTarget,
   fits: (pattern: string, target: string) => boolean,
 ): Lines {
-  const patterns = [...rules.keys()].filter((target) => /[%$]/.test(target)).slice(0, LINES_MAX);
+  const patterns = [...rules.keys()].filter(isPatternOrComputed).slice(0, LINES_MAX);
   const phony = phonyTargetsOf(rules);
 
   // The loop also reaches the targets that it adds.
@@ -235,14 +254,35 @@ function isLeftToBuiltInRule(
 const withTargetFile = (line: string, file: string | null): string =>
   file === null ? line : line.replaceAll(/(?<!\$)\$@/g, () => file);
 
-/** How make begins to compute names of files, which runs no program: `$(SOURCES:.c=.o)`. */
-const COMPUTED_NAMES =
-  /(?<!\$)\$\((?:\w+:|(?:wildcard|(?:pat)?subst|add(?:pre|suf)fix|(?:not)?dir|basename|filter(?:-out)?) )/g;
+/**
+ * How make begins to compute a text, which runs no program: `$(SOURCES:.c=.o)`. Functions that act,
+ * such as `eval` and `file`, are missing, and so count as unknown programs.
+ */
+const COMPUTES =
+  /(?<!\$)\$\((?:\w+:|(?:wildcard|(?:pat)?subst|add(?:pre|suf)fix|(?:not)?dir|basename|suffix|filter(?:-out)?|findstring|sort|join|word(?:s|list)?|foreach|or|and|origin|flavor|info|warning|error) )/g;
+/** These hand on the paths that they get, as `echo` does. */
+const HANDS_ON = /(?<!\$)\$\((?:firstword|lastword|strip|abspath) /g;
+const IF = /(?<!\$)\$\(if /g;
+const HOLDS_COMMANDS = /[;&|\n]|\$[({](?:shell|eval|file|guile)\s/;
+const MESSAGE = /^\$\((?:info|warning|error) /;
+
+/** Commands within `$(if …)` may not run, so the shell must not take them for sure ones. */
+const withoutPlainIfs = (line: string): string =>
+  line.replaceAll(IF, (start, at: number) =>
+    HOLDS_COMMANDS.test(referenceAt(line, at)) ? start : '$(: ',
+  );
+
+/** A message expands to nothing. */
+const withoutMessages = (line: string): string =>
+  piecesOf(line)
+    .filter((piece) => !MESSAGE.test(piece) || HOLDS_COMMANDS.test(piece))
+    .join('');
 
 export const forShell = (line: string): string =>
-  line
+  withoutPlainIfs(withoutMessages(line))
     .replace(/^[\s@+-]+/, '')
-    .replaceAll(COMPUTED_NAMES, () => '$(: ')
+    .replaceAll(COMPUTES, () => '$(: ')
+    .replaceAll(HANDS_ON, () => '$(echo ')
     .replaceAll('$(shell ', () => '$( ')
     .replaceAll(/(?<!\$)\$\((CC|CXX)\)/g, '$${$1}')
     .replaceAll(/\$\$|\$(\([\w.-]+\)|\([@<^*?][DF]\)|[@<^*?+|])/g, asInShell);
