@@ -36,7 +36,7 @@ import type { ReasonToStay } from './rules/reasons-to-stay.ts';
 import type { Invocation } from './rules/shell/command-walk.ts';
 import { scriptCallOf } from './rules/shell/package-scripts.ts';
 import { literal } from './rules/shell/word-paths.ts';
-import { isComputed, UNKNOWN, UNREAD, UNREAD_KEYS } from './tasks/task-call.ts';
+import { isComputed, isStandIn, UNREAD_KEYS } from './tasks/task-call.ts';
 import { callsOf } from './tools/followed-calls.ts';
 import { plainOptionValue, type ToolCall } from './tools/tool-calls.ts';
 
@@ -105,10 +105,6 @@ const byNameOf = (what: string, unknown: string): Evidence => ({
   what,
   ...(!isStandIn(unknown) && { unknown }),
 });
-
-/** A reader has put these words in the place of what it does not know, so they tell a user nothing. */
-const isStandIn = (words: string): boolean =>
-  [UNREAD, UNREAD_KEYS, UNREAD_VALUES, UNKNOWN].some((standIn) => words.startsWith(standIn));
 
 /** Whether only `dev` binds a call, as in `pnpm -r build:dev`, and all that it runs is known. */
 export async function isKnownDespiteDev(

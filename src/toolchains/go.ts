@@ -59,8 +59,8 @@ export const go: Toolchain = {
         prints: anyOption(String.raw`--?(?:v|json|failfast|fullpath), --?count=\d+
           --?timeout=\w+, --?(?:p|parallel)=\d+`),
         namesTests: /^--?run[= ]/,
-        extras: anyOption('--?race, --?cover, --?cover(?:mode|pkg|profile)=.+'),
-        flags: anyOption('--?short, --?benchmem, --?trimpath'),
+        extras: anyOption('--?cover, --?cover(?:mode|pkg|profile)=.+'),
+        flags: anyOption('--?race, --?short, --?benchmem, --?trimpath'),
         operands: 'paths',
       },
     },

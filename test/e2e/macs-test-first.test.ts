@@ -90,12 +90,12 @@ describe.skipIf(PYTHON === null).each([
   }
 
   it.each(['pytest', 'pytest 2>&1 | tail -20'])(
-    `between ${between}, \`%s\` that is red on both machines stays here until it has passed`,
+    `between ${between}, \`%s\` that is red on both machines twice stays here until it has passed`,
     async (line) => {
       const edits = [3, 4, 5].map((sum) => pytestWith(sum));
       expect(await runAfterEach(edits, line)).toMatchObject([
         { executed_on: 'desk', attempts: 2, stdout: expect.stringContaining('1 failed') },
-        { executed_on: 'desk', attempts: 1, stdout: expect.stringContaining('1 failed') },
+        { executed_on: 'desk', attempts: 2, stdout: expect.stringContaining('1 failed') },
         { executed_on: 'desk', attempts: 1, stdout: expect.stringContaining('2 passed') },
       ]);
     },

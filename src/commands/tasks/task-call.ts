@@ -19,6 +19,7 @@ import {
 } from '../../util/index.ts';
 import { DOTENV_LINE } from '../rules/environment/dotenv.ts';
 import { choosesEngine } from '../rules/environment/variable-tables.ts';
+import { UNREAD_VALUES } from '../rules/classes/task-tools.ts';
 import type { Invocation } from '../rules/shell/command-walk.ts';
 import { unlessTooDeep } from '../rules/shell/shell-line.ts';
 
@@ -64,6 +65,10 @@ export const UNREAD_KEYS = 'unread-keys';
 
 /** Stands for the value of a template that is not known. A step that has it is unread. */
 export const UNKNOWN = '$UNKNOWN';
+
+/** A reader has put these words in the place of what it does not know, so they tell a user nothing. */
+export const isStandIn = (words: string): boolean =>
+  [UNREAD, UNREAD_KEYS, UNREAD_VALUES, UNKNOWN].some((standIn) => words.startsWith(standIn));
 
 /** Stands for a value that is not known either, but is taken for a plain word, such as a tag. */
 export const UNKNOWN_WORD = `${UNKNOWN}_WORD`;

@@ -55,7 +55,7 @@ interface Source {
 
 type FoundCall = Pick<
   ToolCall,
-  'invocation' | 'isGuess' | 'isOfTask' | 'caller' | 'directories' | 'line'
+  'invocation' | 'isGuess' | 'isOfTask' | 'caller' | 'directories' | 'written'
 >;
 
 interface Followed extends Omit<Recipes, 'lines' | 'guessed' | 'ofTasks'> {
@@ -146,15 +146,18 @@ export async function callsOf(
 
 function followedOf(walks: readonly TaskWalk[]): Followed {
   const byLikeness = new Map<string, FoundCall>();
-  for (const { invocations, isGuess, directories: starts } of walks) {
-    for (const invocation of invocations) {
+  for (const { invocations, isGuess, directories: starts, asWalked } of walks) {
+    for (const [at, invocation] of invocations.entries()) {
       const key = `${isGuess} ${likenessOf(invocation)}`;
       const [ownStart = ''] = starts;
       const own = starts.flatMap(
         (start) => invocation.directory?.replace(ownStart, () => start) ?? [],
       );
       const directories = [...(byLikeness.get(key)?.directories ?? []), ...own];
-      byLikeness.set(key, { invocation, isGuess, isOfTask: true, directories });
+      // The walk begins with a `cd`. A call that stands for several has no line of its own.
+      const call = byLikeness.has(key) ? undefined : asWalked.invocations[at + 1];
+      const written = call && { call, line: asWalked.course };
+      byLikeness.set(key, { invocation, isGuess, isOfTask: true, directories, written });
     }
   }
   return {
@@ -307,7 +310,12 @@ function walkSource(
       recipes.isWhole &&
       !walks.some((walk) => walk.isOfTask && (walk.hasSyntaxError || walk.hasHitLimit)),
     calls: walks.flatMap(({ invocations, isGuess, isOfTask, course }) =>
-      invocations.map((invocation) => ({ invocation, isGuess, isOfTask, line: course })),
+      invocations.map((invocation) => ({
+        invocation,
+        isGuess,
+        isOfTask,
+        written: { call: invocation, line: course },
+      })),
     ),
     changes: walks.flatMap((walk) => needsOf(walk).files.filter(isChange)),
     course: goals === null ? walks[0]?.course : undefined,

@@ -4,19 +4,21 @@
 // Each heavy command is a check. A call of make or of a script is none if its commands tell all that it
 // does. Otherwise it is a check of its own, beside those that were found in it.
 import { basename, dirname, join, resolve } from 'node:path';
-import { realPathOf } from '../../platform/files/small-file-reader.ts';
+import { realPathOf, type SmallFileReader } from '../../platform/files/small-file-reader.ts';
 import type { Variables } from '../../util/index.ts';
 import type { ClassLists } from '../rules/classes/class-lists.ts';
 import { isKnownTool } from '../rules/classes/evidence.ts';
 import { classifyInvocation } from '../rules/classes/invocation-class.ts';
-import { mustReach } from '../rules/flow.ts';
+import { type Flow, mustReach, UNKNOWN_FLOW } from '../rules/flow.ts';
 import { ALL_TESTS, type KnownCheck, onlyShapesOutput } from '../rules/known-check.ts';
 import { type Invocation, isCalledByPath, type Step } from '../rules/shell/command-walk.ts';
+import { scriptCallOf } from '../rules/shell/package-scripts.ts';
 import { flowOfLine } from '../rules/shell/shell-flow.ts';
 import { optionsKeptBy, type WayToCall, wayToCall } from '../rules/shell/way-to-call.ts';
 import { runnerWordsOf } from '../rules/test-selection.ts';
 import { testRunOf } from '../rules/test-summaries.ts';
 import { withoutJobs } from '../rules/work-form.ts';
+import { isStandIn } from '../tasks/task-call.ts';
 import { wayOfProgram } from './environment-folders.ts';
 import { existingAmong, nearestWith } from './project-files.ts';
 import { selectedIn } from './suite-paths.ts';
@@ -29,6 +31,9 @@ const PATHS_MAX = 64;
 /** With any other option, make may skip a recipe or put up with its failure. */
 const PLAIN_OPTION =
   /^(?:-[CfsBk]|-j\d*|--(?:silent|quiet|no-print-directory|keep-going|jobs\S*))$/;
+/** A makefile that reaches more targets is a build, and not worth a look at each of its files. */
+const TARGETS_MAX = 256;
+const FILTER_OPTION = /^(?:-[Fw]|--filter(?:-prod)?|--workspace)(?:=|$)/;
 const ACTIVATE = /(?:^|\/)bin\/activate$/;
 /** A glob leaves a word's text as it is, and these don't. */
 const IS_COMPUTED = /[$`{~\u2026]/;
@@ -45,7 +50,9 @@ export interface ExpandedLine extends Pick<Caller, 'calls' | 'env' | 'reader'> {
 /** Undefined if the line starts no test runner and no other known tool. */
 export async function knownChecksOf(line: ExpandedLine): Promise<KnownCheck[] | undefined> {
   const work = line.calls.filter((call) => isWork(call, line.lists));
-  const counted = work.filter((call) => isCounted(call) && !isToldByItsCommands(call, work));
+  const counted = work.filter(
+    (call) => isCounted(call) && !isToldByItsCommands(call, work, line.lists),
+  );
   const isKnown = (call: ToolCall): boolean => kindOf(call, line.lists) !== 'unknown';
   const checks = counted.flatMap(inEachFolder);
   if (checks.length > CHECKS_MAX || !counted.some(isKnown)) return undefined;
@@ -69,12 +76,13 @@ const isSourcing = ({ name }: Pick<Invocation, 'name'>): boolean =>
 const activates = (call: Invocation): boolean =>
   isSourcing(call) && ACTIVATE.test(call.args[0]?.text ?? '');
 
-/** A runner may itself be a script, whose commands are a part of its work. */
+/** A known tool may itself be a script, whose commands are a part of its work. */
 function isWork(call: ToolCall, lists: ClassLists): boolean {
   const { invocation, isRead } = call;
-  const isInner = callersOf(call).some(
-    (one) => activates(one.invocation) || kindOf(one, lists) !== 'unknown',
-  );
+  // The user's settings may make a known tool of a task that runs tests.
+  const hides = (caller: ToolCall): boolean =>
+    runsTests(invocation) ? runsTests(caller.invocation) : kindOf(caller, lists) !== 'unknown';
+  const isInner = callersOf(call).some((one) => activates(one.invocation) || hides(one));
   if (isInner || activates(invocation) || (invocation.onlyRunsOthers && !isRead)) return false;
   return classifyInvocation(invocation, lists)?.class !== 'light';
 }
@@ -90,17 +98,25 @@ const hasPlainOptions = ({ program, words }: ToolCall): boolean =>
   (program !== 'make' && program !== 'just') ||
   words.every((word) => !word.startsWith('-') || PLAIN_OPTION.test(word));
 
-function isToldByItsCommands(call: ToolCall, work: readonly ToolCall[]): boolean {
+/** Unlike turbo and its like, a package manager takes no result from a cache. */
+const callsPackageScripts = ({ program, invocation }: ToolCall): boolean =>
+  scriptCallOf(program, invocation.args) !== null;
+
+function isToldByItsCommands(
+  call: ToolCall,
+  work: readonly ToolCall[],
+  lists: ClassLists,
+): boolean {
+  const isPlain = call.heededFlow === undefined ? callsPackageScripts(call) : hasPlainOptions(call);
+  if (!isPlain || call.isReadWhole !== true || kindOf(call, lists) !== 'unknown') return false;
   const inner = work.filter(({ caller }) => caller === call);
-  const isRead = call.heededFlow !== undefined && call.isReadWhole === true;
-  return isRead && hasPlainOptions(call) && inner.length > 0 && inner.every(isOfRecipe);
+  return inner.length > 0 && inner.every((one) => isOfRecipe(one) && !isStandIn(one.name));
 }
 
 /** One call stands for those of all packages that are alike. */
 function inEachFolder(call: ToolCall): { call: ToolCall; folder: string }[] {
-  const { caller, directories = [], invocation } = call;
-  if (caller === undefined || directories.length < 2 || !runsTests(invocation))
-    return [{ call, folder: call.folder }];
+  const { caller, directories = [] } = call;
+  if (caller === undefined || directories.length < 2) return [{ call, folder: call.folder }];
   return directories.map((one) => ({ call, folder: directoryFrom(caller.folder, one) }));
 }
 
@@ -125,7 +141,7 @@ async function checkOf(call: ToolCall, start: string, line: ExpandedLine): Promi
     .filter(([name]) => !onlyShapesOutput(name))
     .map(([name, value]) => `${name}=${value}`)
     .filter((one) => words?.syntax.defaultVariable !== one);
-  const sureties = await Promise.all(chain.map((one, at) => isSure(one, ways[at], line)));
+  const sureties = await Promise.all(chain.map((one, at) => isSure(one, ways[at], folder, line)));
   return {
     identity: [
       call.program,
@@ -142,31 +158,49 @@ async function checkOf(call: ToolCall, start: string, line: ExpandedLine): Promi
   };
 }
 
-/** Null for the commands of turbo and its like, which may take a result from their cache. */
-function wayTo(call: ToolCall, { course }: ExpandedLine): WayToCall | null {
-  const isTyped = call.caller === undefined;
-  const line = isTyped ? course : call.line;
-  return line === undefined ? null : wayToCall(call.invocation, line, isTyped);
+function wayTo({ invocation, caller, written }: ToolCall, { course }: ExpandedLine) {
+  if (caller === undefined) return wayToCall(invocation, course, true);
+  return written === undefined ? null : wayToCall(written.call, written.line, false);
 }
 
 /** Whether the call runs and passes whenever its caller, or else the typed line, passes. */
 async function isSure(
-  { invocation, caller }: ToolCall,
+  call: ToolCall,
   way: WayToCall | null | undefined,
-  { course, reader }: ExpandedLine,
+  folder: string,
+  line: ExpandedLine,
 ): Promise<boolean> {
-  if (way == null || way.isCodeHidden || (caller && !hasPlainOptions(caller))) return false;
+  if (way == null || way.isCodeHidden) return false;
+  const flow = await sureFlowAround(call, folder, line);
+  const wanted = call.written?.call ?? call.invocation;
+  return mustReach(flow, (one) => one.kind === 'call' && one.call === wanted);
+}
 
-  const targets = caller?.reachedTasks ?? [];
-  const pathOf = (target: string): string => resolve(caller?.folder ?? '/', target);
+async function sureFlowAround(
+  { caller, written, isGuess }: ToolCall,
+  folder: string,
+  { course, reader }: ExpandedLine,
+): Promise<Flow> {
+  if (caller === undefined) return flowOfLine(course);
+  const { heededFlow, reachedTasks: targets = [], words } = caller;
+  if (heededFlow === undefined) {
+    const mayBeSure = written !== undefined && isGuess !== true && callsPackageScripts(caller);
+    const isChosen = mayBeSure && (await surelyChooses(words, folder, reader));
+    return isChosen ? flowOfLine(written.line) : UNKNOWN_FLOW;
+  }
+  if (!hasPlainOptions(caller) || targets.length > TARGETS_MAX) return UNKNOWN_FLOW;
+
+  const pathOf = (target: string): string => resolve(caller.folder, target);
   const existing = await existingAmong(targets.map(pathOf), reader);
-  const flow =
-    caller === undefined
-      ? flowOfLine(course)
-      : caller.heededFlow?.(caller.words[0], (target) => existing.includes(pathOf(target)));
-  return (
-    flow !== undefined && mustReach(flow, (one) => one.kind === 'call' && one.call === invocation)
-  );
+  return heededFlow(words[0], (target) => existing.includes(pathOf(target)));
+}
+
+/** A filter is read generously, and pnpm passes if it fits no package. So only a full name is sure. */
+async function surelyChooses(words: readonly string[], folder: string, reader: SmallFileReader) {
+  if (!words.some((word) => FILTER_OPTION.test(word))) return true;
+  const manifest = (await reader.text(join(folder, 'package.json'))) ?? '';
+  const [, name] = /"name"\s*:\s*"([^"]+)"/.exec(manifest) ?? [];
+  return words.some((word) => word.replace(FILTER_OPTION, '') === name);
 }
 
 /** A package script runs at the top of its package, wherever in that it was called. */

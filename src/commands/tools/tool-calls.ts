@@ -39,8 +39,8 @@ export interface ToolCall extends SeenCall, Pick<Invocation, 'name' | 'program'>
   readonly isReadWhole?: boolean;
   /** For a shell script: where in its branches each call stands. */
   readonly course?: Step | undefined;
-  /** The line of a makefile or script in which it stands. */
-  readonly line?: Step | undefined;
+  /** The line of a makefile, script or task in which it stands, and the call as that line has it. */
+  readonly written?: { readonly call: Invocation; readonly line: Step } | undefined;
   /**
    * For make or a script: its flow without the recipes that make may skip, or whose failure it ignores.
    * @param exists whether there is a file of a target's name

@@ -96,7 +96,7 @@ it.each([
   ['cd tests && pytest test_x.py', 'pytest'],
   ['pytest tests/test_a.py', 'pytest tests/test_a.py tests/test_b.py'],
   ['pytest tests/test_a.py::Sums::test_a', 'pytest tests/test_a.py::Sums'],
-  ['cd pkg/x && go test -timeout 30s', 'go test -race -cover ./...'],
+  ['cd pkg/x && go test -timeout 30s', 'go test -cover ./...'],
   ['node --test test/a.js --test-name-pattern=adds', 'node --test'],
   ['node --test --test-reporter=dot src/a.test.js', 'node --test src/*.test.js'],
   ['node --test src/a/b.test.js', 'node --test "src/**/*.test.js"'],
@@ -327,6 +327,25 @@ it.each([
 ])('with $makefile and $file, `make -j2 test` earns pytest a pass: $isEarned', async (row) => {
   const files = { Makefile: `${row.makefile}\n`, [row.file ?? 'README']: '' };
   expect(await isPartOf('pytest -k adds', 'make -j2 test', files)).toBe(row.isEarned);
+});
+
+it.each([
+  { line: 'cd web && npx vitest run -t adds', whole: 'pnpm -r test', isPart: true },
+  { line: 'pnpm --filter shop test a.test.ts', whole: 'pnpm -r test', isPart: true },
+  { line: 'cd web && npx vitest run', whole: 'pnpm --filter=shop test', isPart: true },
+  { line: 'cd web && npx vitest run', whole: 'pnpm --filter web test', isPart: false },
+  { line: 'pnpm -r test', whole: 'pnpm --filter shop test', isPart: false },
+  { line: 'cd web && npx vitest run', whole: 'turbo run test', isPart: false },
+  { line: 'turbo run test', whole: 'pnpm -r test', isPart: false },
+])('among packages, `$line` is a part of `$whole`: $isPart', async ({ line, whole, isPart }) => {
+  const manifestOf = (name: string) => JSON.stringify({ name, scripts: { test: 'vitest run' } });
+  const files = {
+    'pnpm-workspace.yaml': 'packages: [api, web]',
+    'turbo.json': '{"tasks": {"test": {}}}',
+    'api/package.json': manifestOf('api'),
+    'web/package.json': manifestOf('shop'),
+  };
+  expect(await isPartOf(line, whole, files, {})).toBe(isPart);
 });
 
 const MAKEFILE = { Makefile: 'test:\n\tpytest\n' };
