@@ -71,5 +71,8 @@ export async function main(words: readonly string[], realCliPath: string): Promi
   // Only the catchers of a split run call this.
   if (command === 'split-call')
     return (await import('./cli/run/split-call.ts')).splitCallCommand(words.slice(1));
+  // Only the catcher that counts skipped tests calls this.
+  if (command === 'counted-call')
+    return (await import('./cli/run/counted-call.ts')).countedCallCommand(words.slice(1));
   return (await import('./cli/program.ts')).runCli(words, entryPointsOf(realCliPath));
 }

@@ -1,4 +1,4 @@
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import {
   type LeaseId,
   messageOf,
@@ -67,6 +67,7 @@ import { MachineLoop, nowMs } from '../platform/machine-loop.ts';
 import { type KnownJob, PortService } from '../ports/index.ts';
 import type { LocalDirectories } from '../platform/machine/directory-proofs.ts';
 import type { MachineLists } from '../commands/rules/classes/class-lists.ts';
+import { installCounting } from '../split/counting.ts';
 import { SyncThread } from '../sync/index.ts';
 
 const TOOL_RULES: ToolRules = {
@@ -216,6 +217,7 @@ export function buildServices(
 
   const attempts = openAttemptJournal({ ...setup, ageLimits });
   const checking = { ...node, daemon, drain };
+  const cliPath = join(dirname(node.runnerPath), 'cli.js');
   const executorJobs = new ExecutorService({
     ...node,
     executor,
@@ -226,6 +228,7 @@ export function buildServices(
     projects,
     ports,
     accessRefusal,
+    installCounting: (file) => installCounting(node.home, cliPath, file),
     check: (from, reserve) => checkJob(checking, from, reserve),
     workspaces: projects.sessions,
   });

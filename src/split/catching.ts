@@ -3,18 +3,14 @@
 import { writeFileSync } from 'node:fs';
 import { basename, delimiter, dirname, join } from 'node:path';
 import type { Home } from '../client/types.ts';
-import { passThroughScript, starterScript, writeIfChanged } from '../platform/pass-through.ts';
-import { fillScript, quoted } from '../util/index.ts';
-import { CATCHERS_FOLDER, CAUGHT_IN_PATH, NODE_CATCHER } from './catcher-files.ts';
-import { installCatcherFolder } from './catcher-folders.ts';
-import CATCH_IN_PATH from './catchers/catch-in-path.sh' with { type: 'text' };
+import { CAUGHT_IN_PATH, NODE_CATCHER } from './catcher-files.ts';
+import { installPathCatchers, nodeCatcherOf, SESSION_PREFIX } from './catcher-scripts.ts';
 import { LOADER_COPY } from './loader-variables.ts';
-import { pythonFolderOf, SESSION_PREFIX } from './session.ts';
+import { pythonFolderOf } from './session.ts';
 import { findInPath, foldersOf, type Variables } from './variables.ts';
 
 const NODE_CATCHER_OPTION = new RegExp(String.raw`--require="[^"]*/${NODE_CATCHER}" ?`, 'g');
 
-const PATH_SCRIPT = 'catch-in-path.sh';
 /** From this file of the session, catch-in-node.cjs learns where the catcher `node` lies. */
 const NODE_FOLDER_NOTE = 'node-catcher';
 
@@ -38,15 +34,7 @@ export function installTestRunnerCatchers(
   session: string,
   cliPath: string,
 ): string[] {
-  const values = { node_catcher: quoted(nodeCatcherOf(cliPath)) };
-  const script = `${passThroughScript(fillScript(CATCH_IN_PATH, values))}\n`;
-  const folder = installCatcherFolder(home, [script, CAUGHT_IN_PATH], (draft, final) => {
-    writeIfChanged(join(draft, PATH_SCRIPT), script);
-    for (const name of CAUGHT_IN_PATH) {
-      const starterValues = { script: quoted(join(final, PATH_SCRIPT)), mw_name: name };
-      writeIfChanged(join(draft, name, name), starterScript(starterValues));
-    }
-  });
+  const folder = installPathCatchers(home, cliPath);
 
   // A script that looks for a program must not find a catcher in the place of one that is not
   // installed.
@@ -56,9 +44,6 @@ export function installTestRunnerCatchers(
     writeFileSync(join(session, NODE_FOLDER_NOTE), join(folder, 'node'));
   return installed.map((name) => join(folder, name));
 }
-
-const nodeCatcherOf = (cliPath: string): string =>
-  join(dirname(cliPath), CATCHERS_FOLDER, NODE_CATCHER);
 
 /**
  * The variables with which a command's test runners report to this session.

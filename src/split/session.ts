@@ -16,19 +16,15 @@ import { join } from 'node:path';
 import type { JobSpec } from '../client/types.ts';
 import { ifThere, UNREADABLE } from '../platform/files/if-there.ts';
 import { writeJsonFile } from '../platform/files/json-file.ts';
-import { passThroughScript } from '../platform/pass-through.ts';
 import { pause } from '../platform/pause.ts';
 import { system } from '../platform/system/this-system.ts';
-import { fillScript, isPlainPath, MS_PER_SECOND } from '../util/index.ts';
-import CALL_SCRIPT from './catchers/call.sh' with { type: 'text' };
+import { isPlainPath, MS_PER_SECOND } from '../util/index.ts';
+import { callScriptOf, SESSION_PREFIX } from './catcher-scripts.ts';
 import PYTEST_CATCHER from './catchers/catch_in_pytest.py' with { type: 'text' };
 import type { SplitSettings } from './project-split.ts';
-import { shellWords } from './shell-lines.ts';
 import type { CallResult } from './suites/call-result.ts';
 import type { Variables } from './variables.ts';
 
-/** The catchers recognise the folder in the PATH by this beginning of its name. */
-export const SESSION_PREFIX = 'meshwork-split-';
 const PYTEST_MODULE = 'meshwork_catcher';
 /**
  * After Ctrl-C, a package manager may end before the parts of its test runner have. A job has 5 s
@@ -89,8 +85,7 @@ export class Session {
     const session = new Session(makeSessionFolder());
     mkdirSync(session.#callsFolder);
     writeJsonFile(session.#ordersFile, orders);
-    const call = passThroughScript(fillScript(CALL_SCRIPT, { meshwork: shellWords(meshwork) }));
-    writeFileSync(session.callScript, call, { mode: 0o700 });
+    writeFileSync(session.callScript, callScriptOf([...meshwork, 'split-call']), { mode: 0o700 });
     installPytestPlugin(pythonFolderOf(session.folder));
     return session;
   }

@@ -99,7 +99,7 @@ export const go: Toolchain = {
     'go tool': GO_TOOL,
   },
   // Only with `-v` or `-json` does it tell of a skipped test.
-  testSummaries: [{ of: 'go test', counts: /--- (?:PASS|(SKIP)): / }],
+  testSummaries: [{ of: 'go test', counts: /--- (?:PASS|(SKIP)): /, hidesSkips: true }],
   machineCode: { sources: 'go', madeBy: { go: { ...USUAL_SUBCOMMANDS, onlyCompile: 'build' } } },
   dependencies: [
     {

@@ -12,10 +12,10 @@ const ROOT = resolve(import.meta.dirname, '../..');
 const MAY_TOUCH: Record<string, string> = {
   'what is in MESHWORK_HOME': `processes/runner/* settings/* mesh/audit/* daemon/daemon-log daemon/migration/* daemon/load-history platform/program-hash platform/files/disk-clock commands/environment/git-identity commands/environment/time-zone platform/storage/* mesh/identity/* jobs/cluster/*
     client/api-client daemon/doctor/disks split/history split/split-facts daemon/control/server daemon/daemon daemon/drain-control daemon/local-projects mesh/stored-state
-    jobs/executor/check-codes jobs/origin/history/tries-by-hand jobs/origin/history/history-file jobs/origin/journal/variable-files sync/origin/project-registry sync/origin/secret-decisions
+    jobs/executor/attempt-notes jobs/origin/history/tries-by-hand jobs/origin/history/history-file jobs/origin/journal/variable-files sync/origin/project-registry sync/origin/secret-decisions
     sync/origin/tree-jobs processes/copied-runner processes/runner-start processes/views/made-paths
     sync/thread/sync-thread platform/files/disk-space platform/files/file-fault platform/files/plain-path platform/files/replace-file platform/ssh
-    platform/files/json-file sync/executor/compose/compose-wrappers`,
+    platform/files/json-file sync/executor/compose/compose-wrappers split/catcher-folders platform/pass-through`,
   'the trees in MESHWORK_HOME': `sync/files/* processes/views/path-views processes/views/view-cache sync/executor/project-path
     sync/executor/prepare-stamps sync/executor/tree-sessions`,
   'descriptors, terminals and control groups': `processes/control-group* processes/pipe-pool

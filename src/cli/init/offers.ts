@@ -65,7 +65,7 @@ export async function offerSplit(
   if (session.mode !== 'ask' || (await settingsOf(session.root)).split.auto) return;
   const suites = [...comparisons].flatMap(([{ line }, comparison]) => {
     const whole = comparison?.outcome === 'all pass' ? quickestRunOf(comparison) : undefined;
-    return whole?.tests != null && whole.duration_ms > LONG_SUITE_MS ? { line, whole } : [];
+    return whole?.tests?.passed != null && whole.duration_ms > LONG_SUITE_MS ? { line, whole } : [];
   });
   if (suites.length === 0) return;
 

@@ -36,8 +36,10 @@ export async function compareOnNodes(
   asked: JobSpec,
   options: ComparisonOptions,
 ): Promise<Comparison> {
-  const spec: JobSpec = { ...asked, merge: true, stdin: false, terminal: null, durable: false };
-  const plan = await planComparison(api, spec, options);
+  const plain: JobSpec = { ...asked, merge: true, stdin: false, terminal: null, durable: false };
+  const plan = await planComparison(api, plain, options);
+  // The daemon does not read all recipes of a job whose node is named, so it might not see go.
+  const spec: JobSpec = plan.programs.includes('go') ? { ...plain, counts_skips: true } : plain;
   const { root, self, nodes, leftOut } = plan;
   throwIfStopped(options);
   if (nodes.length === 0) return comparisonOf([], leftOut);

@@ -13,8 +13,8 @@ const FAILED = /(\d{1,9}) fail(?:ed|ing)?\b|^[#\u2139] fail (\d{1,9})$/gm;
 const CHANGING = /\/(?:tmp|var\/folders)\/\S*\/|\d[\d.,]*(?: ?m?s\b)?/g;
 
 /** Null without a summary. A count is null if the summary does not have it in the usual words. */
-export function testsIn(output: string): ComparedRun['tests'] {
-  const skipped = skippedTestsIn(output);
+export function testsIn(output: string, countedSkips?: number): ComparedRun['tests'] {
+  const skipped = skippedTestsIn(output, { counted: countedSkips });
   if (skipped === null) return null;
 
   const ofTests = output.replaceAll(COUNTS_OTHERS, '');

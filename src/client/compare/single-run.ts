@@ -68,7 +68,7 @@ export async function runOnce(
     output,
     exitCode: record?.check_code ?? job.return_code,
     isInSnapshot: record?.in_snapshot === true,
-    tests: testsIn(output) ?? undefined,
+    tests: testsIn(output, record?.counted_skips) ?? undefined,
     sources: new Map(Object.entries(held ?? {})),
     fault: held === null ? 'it has changed too many sources to compare them' : fault,
   };

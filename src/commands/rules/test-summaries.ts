@@ -23,6 +23,8 @@ export interface TestRun {
   readonly picksByName: boolean;
   /** A program may read its stdout, and would take two reports for one. */
   readonly namesReportFormat: boolean;
+  /** It may skip tests that only a catcher can count. */
+  readonly hidesSkips?: boolean;
 }
 
 /** Undefined if no call is known to run tests. */
@@ -34,7 +36,7 @@ export function testRunOf(invocations: readonly Invocation[]): TestRun | undefin
         ([name, ...needed]) => name === call.program && needed.every((one) => words.includes(one)),
       ),
     );
-    return summary === undefined ? [] : { call, words, namesTests: summary.namesTests };
+    return summary === undefined ? [] : { ...summary, call, words };
   });
   if (runners.length === 0) {
     const picksByName = invocations.some(({ args }) =>
@@ -49,14 +51,24 @@ export function testRunOf(invocations: readonly Invocation[]): TestRun | undefin
         picksTestsByName(call) || words.some((word) => namesTests?.test(word)),
     ),
     namesReportFormat: runners.some(({ words }) => REPORT_FORMAT.test(` ${words.join(' ')}`)),
+    hidesSkips: runners.some(({ hidesSkips }) => hidesSkips),
   };
+}
+
+interface OfOutput {
+  readonly isTerminal?: boolean;
+  /** The skipped tests that a catcher has counted, and that the output does not show. */
+  readonly counted?: number | undefined;
 }
 
 /**
  * @param output without escape sequences
- * @returns null if it has no summary
+ * @returns null if it has no summary, and no catcher has counted
  */
-export function skippedTestsIn(output: string, { isTerminal = false } = {}): number | null {
+export function skippedTestsIn(
+  output: string,
+  { isTerminal, counted: byCatcher }: OfOutput = {},
+): number | null {
   const bySummary = SUMMARIES.flatMap(({ counts, listsSkipped, isRedrawn }) => {
     const found = counts.flatMap((pattern) => [...output.matchAll(pattern)]);
     if (found.length === 0) return [];
@@ -66,7 +78,8 @@ export function skippedTestsIn(output: string, { isTerminal = false } = {}): num
     const listed = listsSkipped && output.match(new RegExp(listsSkipped, 'g'));
     return Math.max(counted, listed?.length ?? 0);
   });
-  return bySummary.length === 0 ? null : sumOf(bySummary, (count) => count);
+  const all = bySummary.concat(byCatcher ?? []);
+  return all.length === 0 ? null : sumOf(all, (count) => count);
 }
 
 function countIn(group: string | undefined): number {

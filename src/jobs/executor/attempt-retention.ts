@@ -3,7 +3,7 @@
 import { attemptKey } from '../../util/index.ts';
 import type { AttemptFacts } from '../rules/executor/attempt-records.ts';
 import type { ExecutorInput } from '../rules/executor/executor-state.ts';
-import { removeCheckCodes } from './check-codes.ts';
+import { removeNotes } from './attempt-notes.ts';
 import type { ExecutorServiceOptions } from './executor-options.ts';
 
 type RetentionOptions = Pick<
@@ -32,7 +32,7 @@ export class AttemptRetention {
   drop(attempt: AttemptFacts): void {
     const key = attemptKey(attempt);
     this.#options.runner()?.drop(key);
-    removeCheckCodes(this.#options, key);
+    removeNotes(this.#options, key);
     this.#options.attempts.record({ e: 'dropped', ...key, at_ms: Date.now(), mesh: attempt.mesh });
     this.#post({ kind: 'dropped', ...key });
   }

@@ -10,6 +10,13 @@ import type { RunnerHost } from './runner-host.ts';
 import type { JobLinks } from '../job-links.ts';
 import type { ThisNode } from '../../mesh/index.ts';
 
+/** What a command needs to have its skipped tests counted. */
+export interface Counting {
+  /** They come first in its PATH. */
+  readonly folders: readonly string[];
+  readonly variables: Readonly<Record<string, string>>;
+}
+
 export interface ExecutorServiceOptions extends ThisNode {
   readonly executor: Executor;
   readonly attempts: AttemptJournal;
@@ -20,6 +27,8 @@ export interface ExecutorServiceOptions extends ThisNode {
   readonly jobLinks: Pick<JobLinks, 'origin'>;
   readonly check: (from: NodeId, reserve: JobReserve) => Promise<CheckResult>;
   readonly accessRefusal: (origin: NodeId) => string | null;
+  /** @param file each call of a test runner is to append its count to it */
+  readonly installCounting: (file: string) => Counting;
   readonly originJobs: {
     environmentOf(job: JobId): ClientEnvironment | null;
     keepsLeftovers(job: JobId): boolean;

@@ -12,8 +12,8 @@ import {
   wrapInShell,
 } from '../../util/index.ts';
 import type { ExecutorEffect } from '../rules/executor/executor-state.ts';
+import { commandToRun, countingOf } from './attempt-notes.ts';
 import type { ResolvedRun } from './attempt-pipes.ts';
-import { commandToRun } from './check-codes.ts';
 import type { ExecutorServiceOptions } from './executor-options.ts';
 import { groupRequest } from './group-request.ts';
 
@@ -32,13 +32,15 @@ export function runRequestOf(
   const { job, attempt, spec } = effect.start;
   const { place, shownCwd } = projectPlaceOf(node, effect);
   const inherited = { ...environmentOf(node, effect, shownCwd), ...applied.variables };
-  const env =
+  const inPlace =
     place === null
       ? inherited
       : withFirstInPath(
           node.projects.preparer.environmentAt(place, inherited),
           node.workspaces.wrappersOf(attemptKey(effect.start)),
         );
+  const counting = countingOf(node, effect.start, inPlace);
+  const env = withFirstInPath({ ...inPlace, ...counting.variables }, counting.folders);
 
   const wrap = (command: Command): Command => {
     const inShell = (): Command => throughShell(command, applied.lines, env);

@@ -5,10 +5,10 @@ import { emptyResult, type ItemEnd, type RunResult } from '../../protocol/jobs/j
 import { attemptKey, type AttemptKey, attemptName, type JobId } from '../../util/index.ts';
 import { endedEntry } from '../rules/executor/attempt-records.ts';
 import type { AttemptResult, ExecutorInput } from '../rules/executor/executor-state.ts';
+import { readNotes } from './attempt-notes.ts';
 import type { AttemptRetention } from './attempt-retention.ts';
 import { type AuditedAttempt, endEntry } from './audit-entries.ts';
 import type { CallerContexts } from './caller-contexts.ts';
-import { readCheckCodes } from './check-codes.ts';
 import type { CommandDeadlines, Deadline } from './command-deadlines.ts';
 import type { ExecutorServiceOptions } from './executor-options.ts';
 import type { ExecutorStreams } from './executor-streams.ts';
@@ -162,11 +162,10 @@ export class RunningAttempts {
 
     for (const entry of items.ended(attempt, result)) audit.append(entry);
     audit.append(endEntry(attempt, result));
-    const codes = readCheckCodes(this.#options, key);
-    const withCodes = { ...result, ...(codes && { check_codes: codes }) };
-    const isJournaled = attempts.record(endedEntry(attempt, withCodes, Date.now()));
+    const withNotes = { ...result, ...readNotes(this.#options, key) };
+    const isJournaled = attempts.record(endedEntry(attempt, withNotes, Date.now()));
     workspaces.release(key);
-    post({ kind: 'ended', ...key, result: withCodes });
+    post({ kind: 'ended', ...key, result: withNotes });
 
     // The origin was told first, because it waits for the end. Acknowledging it to the runner is
     // not urgent.

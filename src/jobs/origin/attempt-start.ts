@@ -25,6 +25,7 @@ import { contextForNode } from './outgoing-messages.ts';
 import { otherFolderNotices } from './records/record-notices.ts';
 import { secretRecipientsOf } from './secret-recipients.ts';
 import type { SentVariables } from './sent-environment.ts';
+import { needsCountOfSkips } from './watchers/test-output.ts';
 import { beginWatching } from './watchers/watchers.ts';
 
 interface PlacedAttempt extends AttemptKey {
@@ -207,6 +208,7 @@ function attemptSpecOf(
     serves,
     timeout_ms: active.secondTry?.leftMs ?? active.spec.timeout_ms,
     ...(active.prepared?.checks?.codes === 'noted' && { notes_codes: true }),
+    ...(needsCountOfSkips(active) && { counts_skips: true }),
     reconnect_ms: active.attempt?.longWaitMs,
     stdin: streams !== null && streams.stdin !== null,
     nesting: active.entry.nesting,

@@ -219,6 +219,8 @@ export const jobRecordSchema = z.object({
   confirms_failure: z.literal(true).optional(),
   /** The exit code of a line's checks, if the line has another one, as `pytest | tail` may. */
   check_code: z.int().optional(),
+  /** The skipped tests that a catcher has counted, and that the output does not show. */
+  counted_skips: z.int().nonnegative().optional(),
   /** This run of `compare` could not have the shared tree, so nothing was learned from it. */
   in_snapshot: z.literal(true).optional(),
   /** The nodes that could run a job that waits. */

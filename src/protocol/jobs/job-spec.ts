@@ -311,6 +311,8 @@ export const jobSpecSchema = z.object({
   of_split: z.literal(true).optional(),
   /** It is a run of `compare` on another node. It has its tree to itself, and all its changes are held. */
   compared: z.literal(true).optional(),
+  /** It may call plain `go test`, whose skipped tests are to be counted by a catcher. */
+  counts_skips: z.literal(true).optional(),
   /**
    * Which ports are tunnelled: none, or only those that lead back to the origin. Absent: both
    * directions.
@@ -432,5 +434,6 @@ export const attemptSpecSchema = z.object({
   named_locales: z.array(z.string().regex(ENV_NAME)).max(ENV_NAMES_MAX).optional(),
   /** The line hides the exit codes of its checks, so `job.ended` is to have `check_codes`. */
   notes_codes: z.boolean().optional(),
+  counts_skips: jobSpecSchema.shape.counts_skips,
 });
 export type AttemptSpec = z.infer<typeof attemptSpecSchema>;

@@ -178,6 +178,8 @@ export const checkCodesSchema = z.array(exitCode).max(CHECK_CODES_MAX);
 export const attemptResultSchema = runResultSchema.extend({
   /** With `notes_codes`: the exit codes of the line's checks, in the order of their ends. */
   check_codes: checkCodesSchema.optional(),
+  /** With `counts_skips`: the skipped tests that the output does not show. Absent if no call was caught. */
+  counted_skips: z.int().nonnegative().optional(),
   ...mapFields(MEASURED_FIELDS, () => z.number().nonnegative().optional()),
   /** Present if the executor ended the command because its origin had been away for this long. */
   origin_away_ms: z.number().nonnegative().optional(),

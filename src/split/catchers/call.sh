@@ -1,6 +1,6 @@
 #!/bin/sh
 # shellcheck disable=SC2154,SC3045
-# Every catcher of a split run ends here: call RUNNER COUNT WORD..., where the first COUNT words start the runner.
+# Every catcher of a test runner ends here: call RUNNER COUNT WORD..., where the first COUNT words start the runner.
 @pass_through@
 mw_restore_loader_variables
 
@@ -13,4 +13,4 @@ export MW_INHERITED
 mw_options=${NODE_OPTIONS-}
 mw_coverage=${NODE_V8_COVERAGE-}
 unset NODE_OPTIONS NODE_V8_COVERAGE
-mw_exec @meshwork@ split-call "${0%/*}" "$mw_options" "$mw_coverage" "$@"
+mw_exec @stand_in@ "${0%/*}" "$mw_options" "$mw_coverage" "$@"

@@ -4,33 +4,21 @@ import { availableParallelism } from 'node:os';
 import { connectNextDaemon } from '../../client/api-client.ts';
 import { isDefaultHome, resolveHome } from '../../client/daemon-control.ts';
 import { environmentOf } from '../../client/job-spec.ts';
-import type { ApiClient, JobSpec, StopSignal } from '../../client/types.ts';
-import { STOP_SIGNALS } from '../../platform/shared-signals.ts';
+import type { ApiClient, JobSpec } from '../../client/types.ts';
 import { withoutJobServer } from '../../protocol/jobs/inherited-variables.ts';
 import { hasCode, MeshError, quoteArgument, setCommandHome } from '../../util/index.ts';
-import { withoutCatchers } from '../catching.ts';
 import { Session, type SessionOrders } from '../session.ts';
 import { byNameInPath, type Variables } from '../variables.ts';
 import type { CallResult } from './call-result.ts';
+import { onStop, readCatcherCall } from './catcher-call.ts';
 import { CaughtCall, type CaughtCallOptions } from './caught-call.ts';
-import {
-  type Inheritance,
-  readInheritance,
-  TOLD_INHERITANCE,
-  withInheritance,
-} from './inheritance.ts';
+import { readInheritance, withInheritance } from './inheritance.ts';
 import { lineMakerOf } from './rerun-line.ts';
 import type { TestCase, TestRunner, TestRunnerCall } from './test-runner.ts';
 import { CUSTOM_TEST_RUNNER, customTestRunner } from './test-runners/custom/custom.ts';
 import { TEST_RUNNERS } from './test-runners/index.ts';
 import { type CallStreams, ChildPrograms, type LocalCall } from './this-machine.ts';
 import { runUnplanned } from './unplanned-run.ts';
-
-/**
- * A catcher that a signal ends can't pass it on, so this process looks this often whether its
- * parent is still there.
- */
-const PARENT_CHECK_MS = 500;
 
 interface Handover {
   readonly session: Session;
@@ -44,7 +32,7 @@ interface Handover {
  * @returns null if they name no test runner
  */
 export function readHandover(words: readonly string[]): Handover | null {
-  const [folder = '', nodeOptions = '', v8Coverage = '', name = '', count = '', ...argv] = words;
+  const { folder, name, call } = readCatcherCall(words);
   if (name !== CUSTOM_TEST_RUNNER && !TEST_RUNNERS.has(name)) return null;
 
   const session = new Session(folder);
@@ -52,35 +40,18 @@ export function readHandover(words: readonly string[]): Handover | null {
   const testRunner = TEST_RUNNERS.get(name) ?? customTestRunner(orders.split);
   if (testRunner === undefined) return null;
 
-  const callersEnv = {
-    ...process.env,
-    NODE_OPTIONS: nodeOptions,
-    NODE_V8_COVERAGE: v8Coverage || undefined,
-    [TOLD_INHERITANCE]: undefined,
-  };
-  const programWordCount = Number(count);
-  const call = callOf(
-    argv.slice(0, programWordCount),
-    argv.slice(programWordCount),
-    callersEnv,
-    orders,
-  );
-  return { session, orders, testRunner, call };
+  return { session, orders, testRunner, call: callForParts(call, orders) };
 }
 
-function callOf(
-  [first = '', ...rest]: readonly string[],
-  args: readonly string[],
-  callersEnv: Variables,
-  orders: SessionOrders,
-): TestRunnerCall {
+function callForParts(call: TestRunnerCall, orders: SessionOrders): TestRunnerCall {
   // Tools such as turbo drop the job's id, by which the daemon knows that the parts are nested in
   // that job.
-  const withJob = { ...callersEnv, MESHWORK_JOB_ID: orders.job ?? undefined };
-  const env = withoutJobServer(withoutCatchers(withJob), availableParallelism);
+  const withJob = { ...call.env, MESHWORK_JOB_ID: orders.job ?? undefined };
+  const env = withoutJobServer(withJob, availableParallelism);
 
+  const [first = '', ...rest] = call.program;
   const portable = byNameInPath(first, env, orders.root);
-  return { program: [portable.program, ...rest], args, cwd: process.cwd(), env: portable.env };
+  return { ...call, program: [portable.program, ...rest], env: portable.env };
 }
 
 /**
@@ -171,24 +142,4 @@ function withRerunLines(result: CallResult, rerunLineOf: (test: TestCase) => str
     test.status === 'failed' ? { ...test, rerun: rerunLineOf(test) } : test,
   );
   return { ...result, cases: cases ?? null };
-}
-
-/**
- * Calls `stop` for each signal that the caller does not ignore. They often come twice: to the
- * process group, and passed on by a package manager.
- */
-function onStop({ ignoredSignals }: Inheritance, stop: (signal: StopSignal) => void): void {
-  for (const signal of STOP_SIGNALS) {
-    const isIgnored = ignoredSignals.some((name) => `SIG${name}` === signal);
-    process.on(signal, () => {
-      if (!isIgnored) stop(signal);
-    });
-  }
-
-  const parent = process.ppid;
-  const timer = setInterval(() => {
-    if (process.ppid === parent) return;
-    clearInterval(timer);
-    stop('SIGTERM');
-  }, PARENT_CHECK_MS).unref();
 }

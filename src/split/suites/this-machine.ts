@@ -1,6 +1,7 @@
 // Runs the programs of a caught call that stay on this machine, as children of the process that
 // handles the call.
-import { type ChildProcess, spawn, type StdioOptions } from 'node:child_process';
+import { type ChildProcess, type IOType, spawn, type StdioOptions } from 'node:child_process';
+import type { Readable } from 'node:stream';
 import type { StopSignal } from '../../client/types.ts';
 import { signalExitCode, waitForSharedSignal } from '../../platform/shared-signals.ts';
 import { droppedByShell, messageOf, MIB, systemCodeOf, wrapInShell } from '../../util/index.ts';
@@ -107,6 +108,21 @@ export class ChildPrograms implements ThisMachine {
     return exitCode;
   }
 
+  /** Like `show`, but the program's stdout goes to `read`. */
+  async showThrough(
+    argv: readonly string[],
+    read: (stdout: Readable) => Promise<void>,
+  ): Promise<number> {
+    let reading: Promise<void> | undefined;
+    const stdio = stdioWith(this.inheritance).with(1, 'pipe');
+    const { exitCode, fault } = await this.#run(argv, {}, stdio, ({ stdout }) => {
+      if (stdout !== null) reading = read(stdout);
+    });
+    await reading;
+    if (fault !== null) this.#streams.announce(fault);
+    return exitCode;
+  }
+
   async write(stream: 'stdout' | 'stderr', text: string): Promise<void> {
     await this.#streams.write(stream, Buffer.from(text));
   }
@@ -142,7 +158,7 @@ export class ChildPrograms implements ThisMachine {
 }
 
 /** A descriptor keeps its number only if all those below it are listed, too. */
-function stdioWith({ descriptors }: Inheritance): StdioOptions {
+function stdioWith({ descriptors }: Inheritance): (number | IOType)[] {
   const open = [0, 1, 2, ...descriptors];
   const length = Math.max(...open) + 1;
   return Array.from({ length }, (_, fd) => (open.includes(fd) ? fd : 'ignore'));

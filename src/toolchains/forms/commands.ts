@@ -146,6 +146,8 @@ export interface TestSummary {
   readonly listsSkipped?: RegExp;
   /** At a terminal it prints its summary again and again while it runs. */
   readonly isRedrawn?: true;
+  /** Its usual output has no count, so the catcher of `src/split/counting.ts` has to make one. */
+  readonly hidesSkips?: true;
   /** Matches the start of a word that picks tests by name. A runner with a `TestSyntax` needs none. */
   readonly namesTests?: RegExp;
 }

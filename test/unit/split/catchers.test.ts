@@ -13,7 +13,7 @@ import { LocalSteps } from '../../../src/split/builds/tools/local-steps.ts';
 import { ProgramLookups } from '../../../src/split/builds/catching/program-lookups.ts';
 import { installTestRunnerCatchers } from '../../../src/split/catching.ts';
 import { copyOfLoaderVariables } from '../../../src/split/loader-variables.ts';
-import { SESSION_PREFIX } from '../../../src/split/session.ts';
+import { SESSION_PREFIX } from '../../../src/split/catcher-scripts.ts';
 import { homeAt } from '../../../src/settings/home-paths.ts';
 import { IS_RUN_AS_MAC } from '../../fixtures/machine-needs.ts';
 import { barePath } from '../../fixtures/bare-machine.ts';

@@ -5,6 +5,10 @@ import {
   isOn,
 } from '../../../src/split/suites/test-runners/go/arguments.ts';
 import {
+  countedCallOf,
+  CountedOutput,
+} from '../../../src/split/suites/test-runners/go/counted-run.ts';
+import {
   casesOf,
   eventsOf,
   packageRunsOf,
@@ -107,5 +111,59 @@ describe('the events of go test', () => {
       { Action: 'pass', Package: 'p' },
     ]);
     expect(cases).toMatchObject([{ name: 'TestPrints', status: 'passed' }]);
+  });
+});
+
+describe('a call of go whose skips are counted', () => {
+  const wordsOf = async (line: string, stdout = 'go1.26.3\n\n') => {
+    const ask = () => Promise.resolve({ exitCode: 0, stdout, stderr: '' });
+    return (await countedCallOf(callOf(line), { ask }))?.words.join(' ') ?? null;
+  };
+
+  it('a counted call of go gets -json before the flags of its tests', async () => {
+    expect(await wordsOf('test -race ./... -update')).toBe('go test ./... -json -race -update');
+  });
+
+  it.each(['test -v ./...', 'test -json', 'test -bench .', 'test -c', 'run . test'])(
+    'the skips of `go %s` are not counted by a catcher',
+    async (line) => expect(await wordsOf(line)).toBeNull(),
+  );
+
+  it.each(['go1.19.4\n\n', 'go1.26.3\n-v\n', ''])(
+    'a catcher counts no skips if go tells %j of its version and flags',
+    async (settings) => expect(await wordsOf('test ./...', settings)).toBeNull(),
+  );
+});
+
+describe('the output of go whose skips are counted', () => {
+  const printing = (Package: string, Output: string, Test = '') => ({
+    Action: 'output',
+    Package,
+    Test,
+    Output,
+  });
+
+  function textsOf(events: readonly object[], namesPackages = true): string[] {
+    const output = new CountedOutput({ namesPackages });
+    return events.map((event) => output.take(JSON.stringify(event)).text);
+  }
+
+  it('a counted call prints each package once those before it have ended', () => {
+    const ending = (id: string) => [printing(id, `ok ${id}\n`), { Action: 'pass', Package: id }];
+    const starts = ['a', 'b', 'c'].map((Package) => ({ Action: 'start', Package }));
+    const texts = textsOf([...starts, ...ending('b'), ...ending('a'), ...ending('c')]);
+    expect(texts.filter(Boolean)).toEqual(['ok a\nok b\n', 'ok c\n']);
+  });
+
+  it('a counted call without packages prints at once what a test prints', () => {
+    const events = [{ Action: 'run', Package: 'p', Test: 'T' }, printing('p', 'waits\n', 'T')];
+    expect(textsOf(events, false)).toEqual(['', 'waits\n']);
+  });
+
+  it('a counted call prints the whole of a summary that takes several events', () => {
+    const pieces = ['PASS\n', 'ok p coverage in a, ', 'b\n'].map((text) => printing('p', text));
+    expect(textsOf([...pieces, { Action: 'pass', Package: 'p' }]).join('')).toBe(
+      'ok p coverage in a, b\n',
+    );
   });
 });

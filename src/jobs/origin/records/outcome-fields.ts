@@ -13,7 +13,13 @@ import type { SharedState } from '../shared-state.ts';
 
 type OutcomeFields = Pick<
   JobRecord,
-  'class' | 'repository' | 'local_cause' | 'first_try_on' | 'confirms_failure' | 'check_code'
+  | 'class'
+  | 'repository'
+  | 'local_cause'
+  | 'first_try_on'
+  | 'confirms_failure'
+  | 'check_code'
+  | 'counted_skips'
 >;
 
 export function outcomeFieldsOf(
@@ -33,6 +39,7 @@ export function outcomeFieldsOf(
     first_try_on: active.secondTry?.failed.name,
     confirms_failure: lessons.some(({ kind }) => kind === 'confirming try') || undefined,
     check_code: hiddenCodeOf(active, result),
+    counted_skips: result.kind === 'ended' ? result.ended.counted_skips : undefined,
   };
 }
 

@@ -27,6 +27,7 @@ export async function readLoggedOutput(
 ): Promise<TestOutput | null> {
   const { job, attempt } = ended;
   const output = new TestOutput({ isTerminal: spec.terminal !== null });
+  output.lookLastTime(ended);
   const signal = AbortSignal.timeout(LOG_READ_MS_MAX);
 
   const readToEnd = async (stream: keyof OutputBytes, totalBytes: number): Promise<boolean> => {

@@ -12,6 +12,7 @@ import type { TerminalSize } from '../../../protocol/jobs/job-spec.ts';
 
 export type AttemptResult = RunResult & {
   readonly check_codes?: number[] | undefined;
+  readonly counted_skips?: number | undefined;
   readonly changed_dependencies?: string | undefined;
   readonly origin_away_ms?: number | undefined;
   readonly memory_peak_bytes?: number | undefined;

@@ -13,7 +13,7 @@ import type { Home } from '../../../client/types.ts';
 import { installCatcherFolder } from '../../catcher-folders.ts';
 import { CATCHERS, LAUNCHER } from '../../catching.ts';
 import { findInPath, foldersOf, type Variables } from '../../variables.ts';
-import { SESSION_PREFIX } from '../../session.ts';
+import { SESSION_PREFIX } from '../../catcher-scripts.ts';
 import CATCH_BUILD from './catch-build.sh' with { type: 'text' };
 import { type CallKind, CALLS_FOLDER, TOLD_VARIABLES } from './caught-programs.ts';
 import {

@@ -32,7 +32,7 @@ const STATUS_BY_ACTION: Readonly<Record<string, TestCase['status']>> = {
   fail: 'failed',
   skip: 'skipped',
 };
-export const PROGRESS_LINE = /^=== (?:RUN|PAUSE|CONT|NAME) /;
+export const PROGRESS_LINE = /^=== (?:RUN|PAUSE|CONT|NAME|ATTR) /;
 export const RESULT_LINE = /^ *--- (PASS|FAIL|SKIP): /;
 const PACKAGE_RESULT_LINE = /^(?:PASS\n|FAIL\s|ok {2}\t)/;
 
@@ -45,6 +45,9 @@ export function eventsOf(report: string): GoEvent[] {
   return lines.map((line) => ({ ...eventSchema.parse(JSON.parse(line)), line }));
 }
 
+export const endsPackage = ({ Test, Action }: GoEvent): boolean =>
+  Test === '' && Action in STATUS_BY_ACTION;
+
 /** @returns them in the order in which go has begun them */
 export function packageRunsOf(all: readonly GoEvent[]): PackageRun[] {
   const byPackage = new Map<string, GoEvent[]>();
@@ -55,7 +58,7 @@ export function packageRunsOf(all: readonly GoEvent[]): PackageRun[] {
   }
 
   return [...byPackage].flatMap(([id, events]) => {
-    const end = events.findLast(({ Test, Action }) => Test === '' && Action in STATUS_BY_ACTION);
+    const end = events.findLast(endsPackage);
     if (end === undefined) return [];
     const failedBuild = byBuild.get(end.FailedBuild) ?? [];
     return {

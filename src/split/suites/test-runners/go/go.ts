@@ -111,9 +111,7 @@ async function resolveSuite(call: TestRunnerCall, here: ThisMachine): Promise<Su
 
   const [, goflags = ''] = settings.split('\n');
   const flags = [...defaultFlagsOf(goflags), ...typed.flags];
-  const forOneRun = [...FLAGS_FOR_ONE_RUN, ...FLAGS_THAT_RUN_NO_TEST].find((name) =>
-    isOn(flags, name),
-  );
+  const forOneRun = flagForOneRun(flags);
   if (forOneRun !== undefined) throw new CannotSplit(`\`-${forOneRun}\` can't hold for parts`);
 
   const packages = packagesIn(listing);
@@ -123,6 +121,9 @@ async function resolveSuite(call: TestRunnerCall, here: ThisMachine): Promise<Su
     );
   return suiteOf({ call, typed, flags, packages }, settings, here);
 }
+
+export const flagForOneRun = (flags: readonly Flag[]): string | undefined =>
+  [...FLAGS_FOR_ONE_RUN, ...FLAGS_THAT_RUN_NO_TEST].find((name) => isOn(flags, name));
 
 function argumentsOf({ args }: TestRunnerCall): GoArguments {
   const typed = goArgumentsOf(args);

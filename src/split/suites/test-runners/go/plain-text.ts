@@ -4,6 +4,8 @@ import { type GoEvent, type PackageRun, PROGRESS_LINE, RESULT_LINE } from './eve
 
 /** Go indents what `t.Log` and `t.Error` write, and a subtest's lines below those of its parent. */
 const INDENT = '    ';
+/** The first line of such a message names its place. The further ones are indented twice. */
+const START_OF_MESSAGE = /^ {4}[^\s"].*?:\d+: /;
 
 interface TextOptions {
   readonly isVerbose: boolean;
@@ -27,30 +29,36 @@ export function plainTextOf(
   return [...buildOutput, ...runs.map((run) => textOfPackage(run, options)), finalFail].join('');
 }
 
-function textOfPackage(
+export function textOfPackage(
   { events, hasFailed }: PackageRun,
   { isVerbose, namesPackages }: TextOptions,
 ): string {
-  const outputs = events.filter(({ Action }) => Action === 'output');
-  // Go ends a package with a line such as `ok  example.com/app  0.01s`.
-  const summaryLine = outputs.at(-1)?.Output ?? '';
   const printsOnlySummary = !hasFailed && !isVerbose && namesPackages;
-  if (printsOnlySummary) return summaryLine;
+  if (printsOnlySummary) return summaryLineOf(events);
 
   const text = new PackageText(isVerbose);
   for (const event of events) text.take(event);
   return text.printed.join('');
 }
 
+/** Go ends a package with a line such as `ok  example.com/app  0.01s`. A long one takes several events. */
+function summaryLineOf(events: readonly GoEvent[]): string {
+  const pieces = events.filter(({ Action }) => Action === 'output').map(({ Output }) => Output);
+  const endOfLineBefore = pieces.slice(0, -1).findLastIndex((piece) => piece.endsWith('\n'));
+  return pieces.slice(endOfLineBefore + 1).join('');
+}
+
 /**
  * Go holds back what a test logs until its result, which it prints only for a failure or under
  * `-v`.
  */
-class PackageText {
+export class PackageText {
   readonly printed: string[] = [];
   readonly #isVerbose: boolean;
   /** For each running test, the lines that are held back. */
   readonly #held = new Map<string, string[]>();
+  /** The last piece of output if a test has logged it, and null if it was printed. */
+  #lastLogged: string | null = null;
 
   constructor(isVerbose: boolean) {
     this.#isVerbose = isVerbose;
@@ -64,14 +72,22 @@ class PackageText {
     const [, result] = RESULT_LINE.exec(output) ?? [];
     if (held !== undefined && result !== undefined) {
       this.#held.delete(test);
+      this.#lastLogged = null;
       if (result === 'FAIL' || this.#isVerbose)
         this.#addResult(test, [output.trimStart(), ...held]);
       return;
     }
 
-    const isLogged = !this.#isVerbose && output.startsWith(INDENT);
-    if (held !== undefined && isLogged) held.push(output);
-    else this.printed.push(output);
+    const isLogged = held !== undefined && !this.#isVerbose && this.#isOfMessage(output);
+    this.#lastLogged = isLogged ? output : null;
+    (isLogged ? held : this.printed).push(output);
+  }
+
+  /** What a test prints by itself may be indented, too. A long line takes several events. */
+  #isOfMessage(output: string): boolean {
+    if (START_OF_MESSAGE.test(output)) return true;
+    if (this.#lastLogged === null) return false;
+    return !this.#lastLogged.endsWith('\n') || output.startsWith(INDENT + INDENT);
   }
 
   #addResult(test: string, lines: readonly string[]): void {
