@@ -75,7 +75,7 @@ export const node: Toolchain = {
           --test-force-exit, --trace-warnings, --enable-source-maps, --disable-warning=\w+`),
         namesTests: /^--test-name-pattern[= ]/,
         extras: /^--experimental-test-coverage$/,
-        flags: /^--(?:(?:no-)?experimental-(?!loader)[\w-]+|expose-gc|test-only)$/,
+        flags: /^--(?:(?:no-)?experimental-(?!loader)[\w-]+|test-only)$/,
         operands: 'paths',
       },
     },

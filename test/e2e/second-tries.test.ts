@@ -590,7 +590,7 @@ describe('a part of a line that a node has passed', () => {
   it('a red part runs once, however its runner is reached', async () => {
     const made = await afterGreenSuite(RED);
     writeTree(made.cwd, { Makefile: 'test:\n\t@./bin/pytest -ra\n' });
-    await made.call('CI=1 timeout 60 make -j2 test');
+    await made.call('CI=1 nice make -j2 test');
     expect(made.ran()).toEqual(['tower', 'tower']);
   });
 
