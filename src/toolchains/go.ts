@@ -56,7 +56,7 @@ export const go: Toolchain = {
       tests: {
         wordsForTests: afterSubcommand('test'),
         // `-count=1` is the way to have a result printed that does not come from Go's cache.
-        prints: anyOption(String.raw`--?(?:v|json|failfast|fullpath), --?count=\d+
+        prints: anyOption(String.raw`--?(?:v|json|failfast|fullpath), --?count=[1-9]\d*
           --?timeout=\w+, --?(?:p|parallel)=\d+`),
         namesTests: /^--?run[= ]/,
         extras: anyOption('--?cover, --?cover(?:mode|pkg|profile)=.+'),

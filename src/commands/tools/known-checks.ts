@@ -94,9 +94,12 @@ const isOfRecipe = ({ isGuess, isOfTask }: ToolCall): boolean =>
 const isCounted = (call: ToolCall): boolean =>
   runsTests(call.invocation) || [...callersOf(call), call].every(isOfRecipe);
 
-const hasPlainOptions = ({ program, words }: ToolCall): boolean =>
-  (program !== 'make' && program !== 'just') ||
-  words.every((word) => !word.startsWith('-') || PLAIN_OPTION.test(word));
+/** The options of a script are its own, and its branches are read. */
+function hasPlainOptions({ program, words }: ToolCall): boolean {
+  const options = words.filter((word) => word.startsWith('-'));
+  if (program === 'make') return options.every((option) => PLAIN_OPTION.test(option));
+  return program !== 'just' || options.length === 0;
+}
 
 /** Unlike turbo and its like, a package manager takes no result from a cache. */
 const callsPackageScripts = ({ program, invocation }: ToolCall): boolean =>

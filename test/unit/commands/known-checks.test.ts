@@ -160,6 +160,7 @@ it.each([
   ['pytest', 'test -f skip || pytest'],
   ['source .env.test && pytest', 'pytest'],
   ['go test -race ./pkg/x', 'go test ./...'],
+  ['go test ./pkg/x', 'go test -count=0 ./...'],
   ['node --test scripts/by-hand.js', 'node --test'],
   ['node --test e2e/a.test.js', 'node --test src/*.test.js'],
   ['.venv39/bin/pytest tests/test_x.py', '.venv/bin/pytest'],
@@ -371,6 +372,10 @@ it.each([
 ])('the script $script earns pytest a pass: $isEarned', async ({ script, isEarned }) => {
   const files = { 'test.sh': `#!/bin/sh\n${script}\n` };
   expect(await isPartOf('pytest -k adds', './test.sh', files)).toBe(isEarned);
+});
+
+it('a script that a shell only parses earns no pass', async () => {
+  expect(await isPartOf('pytest', 'bash -n test.sh', { 'test.sh': 'pytest\n' })).toBe(false);
 });
 
 it('a line is not trusted before its `pretest` has passed', async () => {

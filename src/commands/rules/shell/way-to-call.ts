@@ -5,7 +5,7 @@ import type { Wrapper } from '../../../toolchains/forms/wrapper.ts';
 import { hidesCodeOf } from '../line-checks.ts';
 import { isOuterWrapper } from '../work-form.ts';
 import type { Invocation, Step } from './command-walk.ts';
-import { INTERPRETERS } from './inner-commands.ts';
+import { INTERPRETERS, SHELLS } from './inner-commands.ts';
 import { RUN_ALL_PROGRAMS, type ScriptCall, scriptCallOf } from './package-scripts.ts';
 import { wrapperOf } from './wrappers.ts';
 
@@ -31,6 +31,10 @@ export interface WayToCall {
 const QUIET = wordSet(`-- -q --quiet -s --silent -y --yes --no --no-install --if-present --no-color
   --frozen --locked --no-sync --offline --prefer-offline -m -u -B`);
 const ASSIGNMENT = /^\w+=/;
+/** With `-n`, a shell reads its script, and runs nothing. */
+const PARSES = /^-\w*n/;
+
+const isOperand = (word: string): boolean => !word.startsWith('-');
 
 /**
  * @param isTyped the codes of the line's own commands are noted, so only a script can hide one
@@ -88,9 +92,11 @@ function maySkipHook({ call: { program }, script }: Launcher, { scripts }: Invoc
 
 function launcherOf(call: Invocation, inner: Invocation | undefined): Launcher {
   const { name, program, args } = call;
-  if (isOuterWrapper(call)) return { call, words: [] };
-
   const texts = args.map(({ text }) => text);
+  const onlyParses =
+    SHELLS.has(program) && itemsBefore(texts, isOperand).some((one) => PARSES.test(one));
+  if (isOuterWrapper(call)) return { call, words: onlyParses ? [name, '-n'] : [] };
+
   const script = scriptCallOf(program, args);
   if (script !== null) {
     const own = texts.slice(0, texts.length - script.args.length);
