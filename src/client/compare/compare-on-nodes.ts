@@ -47,6 +47,7 @@ export async function compareOnNodes(
   const atStart = await readSources(root);
   const comparing = { api, spec, options, plan };
   const ofNodes = await runOnNodes(comparing);
+  await options.beforeLocalRun?.(ofNodes.map((run) => rowOf(run, 'not compared', run.fault)));
 
   const edited = [...(await changedSince(root, atStart)).keys()];
   const changedThere = ofNodes.flatMap(({ sources }) => [...sources.keys()]);

@@ -51,6 +51,8 @@ export interface ComparisonOptions {
   /** Names, or beginnings of ids. Default: all capable nodes of the platform that the job asks for. */
   readonly nodes?: readonly string[] | undefined;
   readonly consent: Consent;
+  /** Gets the runs of the nodes, of which only a faulty one has `causes`. If it throws, nothing runs here. */
+  readonly beforeLocalRun?: (ofNodes: readonly ComparedRun[]) => Promise<void>;
   /** Is called when a run begins, and when it has to wait. */
   readonly onProgress?: (step: { readonly node: string; readonly text: string }) => void;
   /** Cancels the running jobs. The comparison rejects with `cancelled` once they have ended. */
