@@ -48,6 +48,7 @@ const NODE_FILES = new Set([
   'identity.ssh',
   'identity.ssh.pub',
   'identity/cert.pem',
+  'init.json',
   'jobs/back-ports.json',
   'jobs/boot.json',
   'jobs/containers.json',

@@ -42,6 +42,8 @@ const HOME_PATHS = {
   conflicts: 'conflicts',
   /** Which untracked secrets may be sent with this node's projects. */
   secrets: 'secrets.json',
+  /** The projects in which `init` has run, with the lines that were left unticked. */
+  initRecord: 'init.json',
   /** Git config files that give commands their submitters' `user.name` and `user.email`. */
   gitIdentities: 'git-identities',
   /** For each attempt whose line hides the exit codes of its checks, those codes. */

@@ -19,6 +19,8 @@ export const CMAKE_MANIFESTS: Readonly<Record<string, Manifest>> = {
   },
 };
 
+const BUILD_MARK = '{*,build/*,out/build/*}/CMakeCache.txt';
+
 export const cmake: Toolchain = {
   programs: {
     cmake: {
@@ -53,11 +55,12 @@ export const cmake: Toolchain = {
     },
   },
   usualLines: [
-    { files: 'CMakeLists.txt', lines: ['cmake -B build && cmake --build build'] },
+    { files: 'CMakeLists.txt', buildMark: BUILD_MARK, lines: ['cmake --build BUILD'] },
     {
       files: 'CMakeLists.txt',
       holding: /^[ \t]*(?:enable_testing\s*\(|include\s*\(\s*CTest\b)/im,
-      lines: ['ctest --test-dir build'],
+      buildMark: BUILD_MARK,
+      lines: ['ctest --test-dir BUILD'],
     },
   ],
   commands: {

@@ -36,6 +36,7 @@ export const elixir: Toolchain = {
       tool: 'mix',
       runtime: 'elixir',
       makes: ['deps'],
+      declaredIn: { file: 'mix.exs', holding: /\{:\w+,\s*"/ },
       locks: ['mix.lock'],
       inputs: ['mix.exs', 'mix.lock'],
       run: 'mix deps.get',

@@ -26,6 +26,11 @@ const SETTINGS_FILES = '.npmrc .yarnrc .yarnrc.yml';
 export const JAVASCRIPT = {
   runtime: 'node',
   makes: ['node_modules', '.yarn/cache', '.yarn/unplugged'],
+  declaredIn: {
+    file: 'package.json',
+    holding: /"(?:d|devD)ependencies"\s*:\s*\{\s*"/,
+    alsoFor: 'npx',
+  },
   copy: 'works',
   isForAllBelow: true,
   leftOut: 'node_modules/',

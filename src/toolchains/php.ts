@@ -53,6 +53,7 @@ export const php: Toolchain = {
       runtime: 'php',
       makes: ['vendor'],
       hasEverydayName: true,
+      declaredIn: { file: 'composer.json', holding: /"require(?:-dev)?"\s*:\s*\{[^{}]*\// },
       locks: ['composer.lock'],
       inputs: ['composer.json', 'composer.lock'],
       run: 'composer install --no-interaction',

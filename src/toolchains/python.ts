@@ -80,6 +80,8 @@ export function userSitesOf(home: string, version: string): string[] {
   return folders.map((folder) => `${home}/${folder}/site-packages`);
 }
 
+const PATHS_OF_MYPY = /^\[(?:tool\.)?mypy\](?:(?!^\[)[^])*?^(?:files|packages|modules)\s*=/m;
+
 /** A project uses such a tool if it has one of the tool's own files, or a section for it. */
 function pythonTool(name: string, line: string, ownFiles: string): UsualLines[] {
   const startedBy = {
@@ -155,7 +157,10 @@ export const python: Toolchain = {
   usualLines: [
     pythonTool('pytest', 'pytest', 'pytest.ini conftest.py tests/conftest.py'),
     pythonTool('ruff', 'ruff check', 'ruff.toml .ruff.toml'),
-    pythonTool('mypy', 'mypy .', 'mypy.ini .mypy.ini'),
+    pythonTool('mypy', 'mypy .', 'mypy.ini .mypy.ini').map((one) => ({
+      ...one,
+      namesPaths: PATHS_OF_MYPY,
+    })),
     // A noxfile is code, and its other sessions often format.
     ['test', 'tests'].map((name) => ({
       files: 'noxfile.py',

@@ -55,6 +55,7 @@ export const uv: Toolchain = {
       ...VIRTUALENV,
       tool: 'uv',
       makes: ['.venv', 'venv'],
+      declaredIn: { file: 'uv.lock', holding: /^\[\[package\]\]/m },
       locks: ['uv.lock'],
       inputs: ['uv.lock', 'uv.toml', ...PYTHON_PINS],
       run: (name) => `${name === '.venv' ? '' : `UV_PROJECT_ENVIRONMENT=${name} `}uv sync --frozen`,

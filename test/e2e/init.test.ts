@@ -72,7 +72,7 @@ it('without a terminal, `init` prints its plan, and runs and changes nothing', a
   const before = await jobsOfDesk('--all');
   const { code, shown } = await project.init();
 
-  expect(shown).toMatch(/\[x\] npm run test\n +runs node --test\n +2 \[ \] npm run lint/);
+  expect(shown).toMatch(/\[x\] npm run test\n +runs node\n +2 \[ \] npm run lint/);
   expect(shown).toContain('This is only the plan');
   expect({ code, settings: project.settings() }).toEqual({ code: 0, settings: null });
   expect(await jobsOfDesk('--all')).toHaveLength(before.length);
@@ -167,12 +167,7 @@ const answered = sharedRun(async () => {
     '.meshwork.toml': SAME_OS,
     'package.json': '{"scripts":{"lint":"node rules.js"}}',
   });
-  await project.atTerminal(
-    ['Which may be sent', '1\r'],
-    [LIST, '1\r'],
-    ['[x] npm run lint', '\r'],
-    ['Compare it?', 'y\r'],
-  );
+  await project.atTerminal(['Which may be sent', '1\r'], [LIST, '\r'], ['Compare it?', 'y\r']);
   return project;
 });
 
@@ -198,13 +193,17 @@ it('a second `init` leaves the settings as they are', async () => {
 it('another name for a script that has agreed is offloaded, too', async () => {
   const scripts = { lint: 'node rules.js', check: 'node rules.js' };
   const project = shop({ 'package.json': JSON.stringify({ scripts }), '.meshwork.toml': SAME_OS });
-  await project.atTerminal([LIST, '1\r'], ['[x] npm run lint, or npm run check', '\r']);
+  await project.atTerminal([LIST, '\r']);
   expect(await project.nodeOf('npm run check')).toBe('tower');
 });
 
 it('`os = "any"` is offered once all checks have agreed on another platform', async () => {
   const project = shop();
-  const { shown } = await project.atTerminal([LIST, '\r'], ['Set it?', 'y\r']);
+  const { shown } = await project.atTerminal(
+    [LIST, '2\r'],
+    ['[ ] npm run lint', '\r'],
+    ['Set it?', 'y\r'],
+  );
 
   expect(shown).toContain('All checks have also passed on builder');
   expect(project.settings()).toBe('[route]\nos = "any"\n');

@@ -10,7 +10,7 @@ import { type CliContext, withApi } from '../command-context.ts';
 import { printError, printJson } from '../output/print.ts';
 import { isUserAtTerminal } from '../project/deciding.ts';
 import { onSignal } from '../run/exit-code.ts';
-import { type Choice, choicesOf, confirmChoices } from './choices.ts';
+import { type Choice, confirmChoices, type Offer, offerOf } from './choices.ts';
 import { compareChoice } from './compare-step.ts';
 import { nodesOfOtherPlatforms, offerAnyOs, offerExclusion, offerSplit } from './offers.ts';
 import { type Outlook, outlookLines, outlookOf, whatNodesLack } from './outlook.ts';
@@ -33,9 +33,9 @@ export async function makeReady(
   const { json, home, connect } = context;
   const cwd = currentFolder();
   const project = await openProject(cwd, home);
-  const choices = await choicesOf(project, words, cwd);
   const modeWithoutYes: Mode = isUserAtTerminal(json) ? 'ask' : 'plan';
   const mode = saysYes ? 'yes' : modeWithoutYes;
+  const offer = await offerOf(project, words, cwd, mode);
 
   const ended = new AbortController();
   const firstSignal = onSignal(() => ended.abort());
@@ -52,7 +52,7 @@ export async function makeReady(
         signal: ended.signal,
       } as const;
       const isAlone = nodes.every(({ id, state }) => id === ownId || state === 'left');
-      return isAlone ? explainBeingAlone(session) : takeSteps(session, choices);
+      return isAlone ? explainBeingAlone(session) : takeSteps(session, offer);
     });
     if (json) printJson({ root: project.root, only_planned: mode === 'plan', commands });
     return 0;
@@ -74,15 +74,11 @@ function explainBeingAlone(session: Session): CommandReport[] {
   return [];
 }
 
-async function takeSteps(session: Session, offered: readonly Choice[]): Promise<CommandReport[]> {
+async function takeSteps(session: Session, offer: Offer): Promise<CommandReport[]> {
   const secrets = await decideSecrets(session);
-  if (offered.length === 0) {
-    const init = cliCommand("init 'COMMAND'");
-    say(session, `No check or build was found in ${session.root}. Name one: \`${init}\`.`);
-    return [];
-  }
+  const choices = await confirmChoices(session, offer);
+  if (choices.length === 0) return [];
 
-  const choices = await confirmChoices(session, offered);
   const ticked = choices.filter(({ isTicked }) => isTicked);
   const lacks = await whatNodesLack(
     session,

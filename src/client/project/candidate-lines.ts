@@ -1,6 +1,6 @@
 // Finds the lines by which a project may be checked or built, from names alone.
-import { existsSync, lstatSync } from 'node:fs';
-import { delimiter, join, resolve } from 'node:path';
+import { existsSync, globSync, lstatSync } from 'node:fs';
+import { delimiter, dirname, join, resolve } from 'node:path';
 import { classOfFileName, VERBS } from '../../commands/rules/classes/names.ts';
 import { PYTHON_VERSION } from '../../commands/rules/classes/tasks.ts';
 import { namesIn, textIfReadable, UNREADABLE } from '../../platform/files/if-there.ts';
@@ -17,14 +17,17 @@ const SCRIPT_FILE = /^(.+)\.(?:sh|py|rb|[cm]?[jt]s)$/;
 const NO_PARTS = wordSet(`build dist out target node_modules vendor third_party third-party external
   deps doc docs example examples sample samples template templates test tests fixtures tmp`);
 
+/** The tasks that people run most, with the narrower ones first. `py` is that of tox. */
+const MAIN_TASKS = wordsIn('test tests py lint typecheck build check all');
+
 /** The project's own scripts and tasks that are named as checks or builds. */
 export async function namedLinesOf(root: string, reader: SmallFileReader): Promise<string[]> {
   return [...(await taskLinesOf(root, root, reader)), ...namedFilesOf(root)];
 }
 
 /**
- * The project's own lines, the usual ones of its toolchains, and then those of its parts one folder
- * down, as far as they can start here.
+ * The project's main tasks, its other lines, the usual ones of its toolchains, and then those of its
+ * parts one folder down, as far as they can start here.
  */
 export async function runnableLinesOf(
   root: string,
@@ -34,8 +37,8 @@ export async function runnableLinesOf(
   const runnableIn = (folder: string, own: string[], usual: readonly UsualLines[]): string[] =>
     [
       ...new Set([
-        ...own.map(withOnePython),
-        ...usual.flatMap((one) => linesAsStarted(one, folder)),
+        ...own.map(withOnePython).toSorted((one, other) => rankOf(one) - rankOf(other)),
+        ...usual.flatMap((one) => linesAsCalled(one, folder)),
       ]),
     ].filter((line) => hasProgram(line, folder, searchPath));
   const usualOfRoot = usualLinesIn(root);
@@ -55,6 +58,13 @@ export async function runnableLinesOf(
   }
   return lines;
 }
+
+function rankOf(line: string): number {
+  const at = MAIN_TASKS.findIndex((task) => line.endsWith(` ${task}`));
+  return at < 0 ? MAIN_TASKS.length : at;
+}
+
+export const isMainTask = (line: string): boolean => rankOf(line) < MAIN_TASKS.length;
 
 /** @param folder relative to the project's root */
 export const inFolder = (folder: string, line: string): string =>
@@ -80,20 +90,32 @@ function hasProgram(line: string, cwd: string, searchPath: string): boolean {
 }
 
 const usualLinesIn = (folder: string): UsualLines[] =>
-  fromToolchains(({ usualLines }) => usualLines).filter((one) => fitsProject(one, folder));
+  fromToolchains(({ usualLines }) => usualLines).filter(
+    (one) => fittingFile(one, folder) !== undefined,
+  );
 
-function fitsProject({ files, holding }: UsualLines, root: string): boolean {
+function fittingFile({ files, holding }: UsualLines, root: string): string | undefined {
   const endingIn = (end: string): string[] =>
     namesIn(root, UNREADABLE).filter((name) => name.endsWith(end));
   return wordsIn(files)
     .flatMap((name) => (name.startsWith('*') ? endingIn(name.slice(1)) : name))
     .map((name) => join(root, name))
-    .some((path) => holding?.test(textIfReadable(path) ?? '') ?? existsSync(path));
+    .find((path) => holding?.test(textIfReadable(path) ?? '') ?? existsSync(path));
 }
 
-function linesAsStarted({ lines, startedBy = {} }: UsualLines, root: string): readonly string[] {
+function linesAsCalled(usual: UsualLines, root: string): string[] {
+  const { lines, startedBy = {}, namesPaths, buildMark } = usual;
+  if (buildMark !== undefined) {
+    const [mark] = globSync(buildMark, { cwd: root }).toSorted();
+    if (mark === undefined) return [];
+    return lines.map((line) => line.replace('BUILD', () => quoteWord(dirname(mark))));
+  }
+
   const [, start] = Object.entries(startedBy).find(([file]) => existsSync(join(root, file))) ?? [];
-  return start === undefined ? lines : lines.map((line) => line.replace(/^\S+/, start));
+  const knowsPaths = namesPaths?.test(textIfReadable(fittingFile(usual, root) ?? '') ?? '');
+  return lines
+    .map((line) => (start === undefined ? line : line.replace(/^\S+/, start)))
+    .map((line) => (knowsPaths === true ? line.replace(/ \.$/, '') : line));
 }
 
 /** A file's line also holds if an interpreter runs it, as in `python build.py`. */

@@ -1,9 +1,14 @@
 // Reads the lines that check or build a project as automatic routing does, for `init` and `doctor`.
 import type { MachineLists } from '../../commands/rules/classes/class-lists.ts';
+import { isCompiler, isKnownTool } from '../../commands/rules/classes/evidence.ts';
 import { workIn, type WorkingCommand } from '../../commands/rules/classes/invocation-class.ts';
 import { tasksOf } from '../../commands/rules/classes/tasks.ts';
+import type { KnownCheck } from '../../commands/rules/known-check.ts';
+import type { Invocation } from '../../commands/rules/shell/command-walk.ts';
 import { examineTasks, type TaskFindings } from '../../commands/task-findings.ts';
+import { isComputed, isStandIn } from '../../commands/tasks/task-call.ts';
 import { callsOf } from '../../commands/tools/followed-calls.ts';
+import { knownChecksOf } from '../../commands/tools/known-checks.ts';
 import {
   type CommandInProject,
   readCommand,
@@ -11,6 +16,7 @@ import {
 import { SmallFileReader } from '../../platform/files/small-file-reader.ts';
 import { jobTemplateOf } from '../job-spec.ts';
 import { runnableLinesOf } from './candidate-lines.ts';
+import { lacksDependencies } from './missing-dependencies.ts';
 
 /** Each line costs the reading of all that it runs. */
 export const EXAMINED_MAX = 64;
@@ -37,29 +43,44 @@ export interface ProjectLine {
   readonly line: string;
   /** The commands that it comes to, through its scripts and recipes. */
   readonly runs: readonly string[];
-  /** Is the same for lines that run the same commands in the same folders. */
-  readonly workKey: string;
-  /** Other lines of the project with the same key, as `make` is for `make all`. */
+  /** The same commands for people: each program, with its subcommand or its script. */
+  readonly programs: readonly string[];
+  /** The same commands, each after its folder. */
+  readonly calls: readonly string[];
+  /** A key for each of its checks, which is the same whichever line leads to that check. */
+  readonly checks: readonly string[];
+  /** Other lines of the project with the same calls, as `make` is for `make all`. */
   readonly synonyms: readonly string[];
   readonly standing: Standing;
   readonly isCheck: boolean;
   /** It serves, formats or measures, or does no work. */
   readonly hasOtherPurpose: boolean;
+  readonly lacksDependencies: boolean;
 }
 
-/** The project's tests, linters, type checks and builds. Of lines that run the same, the first counts. */
-export async function findLines(root: string, lists: MachineLists): Promise<ProjectLine[]> {
+export interface FoundLines {
+  /** The project's tests, linters, type checks and builds. Several may reach the same check. */
+  readonly lines: readonly ProjectLine[];
+  /** Further ones, whose dependencies are not installed. */
+  readonly notInstalled: readonly string[];
+  /** The candidates beyond `EXAMINED_MAX`. */
+  readonly notExamined: readonly string[];
+}
+
+export async function findLines(root: string, lists: MachineLists): Promise<FoundLines> {
   const reader = new SmallFileReader();
   const candidates = await runnableLinesOf(root, reader, process.env['PATH'] ?? '');
 
-  const offered: ProjectLine[] = [];
+  const found: ProjectLine[] = [];
   for (const line of candidates.slice(0, EXAMINED_MAX)) {
     const read = await readLine(line, root, lists, reader);
-    if (read.standing !== 'stays' && !read.hasOtherPurpose) offered.push(read);
+    if (read.standing !== 'stays' && !read.hasOtherPurpose) found.push(read);
   }
-  return [...Map.groupBy(offered, ({ workKey }) => workKey).values()].flatMap(([first, ...rest]) =>
-    first === undefined ? [] : { ...first, synonyms: rest.map(({ line }) => line) },
-  );
+  return {
+    lines: found.filter((one) => !one.lacksDependencies),
+    notInstalled: found.filter((one) => one.lacksDependencies).map(({ line }) => line),
+    notExamined: candidates.slice(EXAMINED_MAX),
+  };
 }
 
 export async function readLine(
@@ -82,15 +103,27 @@ export async function readLine(
     projectLists,
   ).filter(({ invocation }) => !invocation.onlyRunsOthers);
   const folders = new Map(reached.map(({ invocation, folder }) => [invocation, folder]));
-  const placedWork = work.map((one) => `${folders.get(one.invocation)} ${wordsOf(one)}`);
+  const placed = ({ invocation }: WorkingCommand): string =>
+    [folders.get(invocation), invocation.name, ...invocation.args.map(textOf)].join(' ');
+
+  const env = { PATH: process.env['PATH'] ?? '' };
+  const { course } = classified;
+  const known = await knownChecksOf({ calls, course, env, given: {}, reader, lists: projectLists });
+  // A call of make may be an unknown check by itself, but `make check` is no other than `make test`
+  // if it runs the same. So what is not known counts by its commands.
+  const knownKeys = (known ?? []).filter(({ kind }) => kind !== 'unknown').map(keyOf);
+  const others = work.filter((one) => !known || !isKnownTool(one.invocation, projectLists));
 
   return {
     line,
     runs: [...new Set(work.map(wordsOf))],
-    workKey: [...new Set(placedWork)].join('\n'),
+    programs: [...new Set(work.map(programOf))],
+    calls: [...new Set(work.map(placed))],
+    checks: [...knownKeys, ...others.map(placed)],
     synonyms: [],
     standing: standingOf(read, findings),
     isCheck: classified.purpose === 'check',
+    lacksDependencies: calls.some((one) => one.isGuess !== true && lacksDependencies(one, cwd)),
     hasOtherPurpose:
       classified.servesOrWatches ||
       work.length === 0 ||
@@ -111,8 +144,20 @@ function standingOf(
   return UPLOADER.test(evidence.unknown ?? '') ? 'stays' : 'only a name';
 }
 
-const wordsOf = ({ invocation }: WorkingCommand): string =>
-  invocation.argv.map(({ written, text }) => written ?? text).join(' ');
+const keyOf = ({ identity, paths, names }: KnownCheck): string =>
+  JSON.stringify([identity, paths?.map(({ own }) => own), names]);
+
+const textOf = ({ written, text }: Invocation['argv'][number]): string => written ?? text;
+
+const wordsOf = ({ invocation }: WorkingCommand): string => invocation.argv.map(textOf).join(' ');
+
+function programOf({ invocation }: WorkingCommand): string {
+  const { name, args } = invocation;
+  if (isCompiler(invocation)) return 'a compiler';
+  if (isStandIn(name) || isComputed(name)) return 'a program whose name is not known';
+  const [first = ''] = args.map(textOf);
+  return /^\w[\w./:-]*$/.test(first) ? `${name} ${first}` : name;
+}
 
 const formats = (words: string): boolean => FORMATS.test(words) && !ONLY_CHECKS.test(words);
 

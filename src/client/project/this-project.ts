@@ -16,7 +16,11 @@ import { findProject, homeFolders } from '../../sync/scan/project-root.ts';
 import { MeshError, nothingChanged } from '../../util/index.ts';
 import type { Home } from '../daemon-control.ts';
 
+// The CLI may not import src/settings, so it gets these from here.
+export { recordInit, untickedIn } from '../../settings/init-record.ts';
+
 export interface ThisProject {
+  readonly home: Home;
   readonly root: string;
   readonly machineLists: MachineLists;
 }
@@ -38,7 +42,7 @@ export async function openProject(cwd: string, home: Home): Promise<ThisProject>
 
   const lists = classListsWith(loadConfig(home.config, {}).config.classes);
   if (!lists.ok) throw new MeshError('bad_config', `${home.config}: ${lists.error}`);
-  return { root, machineLists: lists.value };
+  return { home, root, machineLists: lists.value };
 }
 
 export async function settingsOf(root: string): Promise<ProjectSettings> {

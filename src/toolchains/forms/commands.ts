@@ -46,6 +46,13 @@ export interface UsualLines {
   /** If given, that file's text must match. */
   readonly holding?: RegExp;
   readonly lines: readonly string[];
+  /** If that file's text matches, it names the tool's paths, and a line's last word `.` is left out. */
+  readonly namesPaths?: RegExp;
+  /**
+   * A glob for a file that marks a build folder. `BUILD` in a line stands for that folder, and no line
+   * is offered unless the user has made one.
+   */
+  readonly buildMark?: string;
   /** What replaces the first word of each line if the project has one of these files. */
   readonly startedBy?: Readonly<Record<string, string>>;
 }

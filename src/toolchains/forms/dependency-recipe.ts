@@ -31,6 +31,15 @@ export interface DependencyRecipe {
    */
   readonly hasEverydayName?: true;
   readonly makesFiles?: true;
+  /**
+   * The manifest, and what it holds if there is anything to install. Only for a tool that keeps packages
+   * nowhere but in `makes`. Until they are there, `init` offers no line that calls it, or `alsoFor`.
+   */
+  readonly declaredIn?: {
+    readonly file: string;
+    readonly holding: RegExp;
+    readonly alsoFor?: string;
+  };
   /** Lockfiles. One of them beside the folder shows that this recipe makes it. */
   readonly locks: readonly string[];
   /** Files beside the lockfile whose content decides what is installed. */

@@ -2,6 +2,7 @@ import { readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { runnableLinesOf } from '../../../src/client/project/candidate-lines.ts';
+import { distinctLines } from '../../../src/client/project/distinct-lines.ts';
 import { findLines, type ProjectLine } from '../../../src/client/project/project-lines.ts';
 import { listingOf, saveChange } from '../../../src/client/project/this-project.ts';
 import { defaultClassLists } from '../../../src/commands/rules/classes/class-lists.ts';
@@ -16,8 +17,11 @@ function projectOf(files: Record<string, string>): string {
   return root;
 }
 
+const linesIn = async (root: string): Promise<ProjectLine[]> =>
+  distinctLines((await findLines(root, defaultClassLists)).lines);
+
 const linesOfScripts = (scripts: Record<string, string>): Promise<ProjectLine[]> =>
-  findLines(projectOf({ 'package.json': JSON.stringify({ scripts }) }), defaultClassLists);
+  linesIn(projectOf({ 'package.json': JSON.stringify({ scripts }) }));
 
 it.each([
   { name: 'test', text: 'vitest run', standing: 'known' },
@@ -73,10 +77,9 @@ async function offeredIn(files: Record<string, string>): Promise<string[]> {
   for (const name of PROGRAMS.split(' ')) writeScript(join(programs, name), ':');
   vi.stubEnv('PATH', programs);
   onTestFinished(() => void vi.unstubAllEnvs());
-  return (await findLines(projectOf(files), defaultClassLists)).map(({ line }) => line);
+  return (await linesIn(projectOf(files))).map(({ line }) => line);
 }
 
-const CMAKE_BUILD = 'cmake -B build && cmake --build build';
 const CARGO = ['cargo test', 'cargo clippy', 'cargo build'];
 const VITEST = '{"scripts":{"test":"vitest run"}}';
 
@@ -114,13 +117,21 @@ it.each<{ of: string; files: Record<string, string>; lines: string[] }>([
       GNUmakefile: 'include more.mk\ntest check:\n\tpytest\nclean:\n\tcargo clean\n',
       'more.mk': 'lint:\n\truff check\n',
     },
-    lines: ['make lint', 'make test'],
+    lines: ['make test', 'make lint'],
   },
-  { of: 'CMake', files: { 'CMakeLists.txt': 'project(a)' }, lines: [CMAKE_BUILD] },
+  {
+    of: 'CMake',
+    files: { 'CMakeLists.txt': 'project(a)', 'build/CMakeCache.txt': '' },
+    lines: ['cmake --build build'],
+  },
   {
     of: 'CMake with tests',
-    files: { 'CMakeLists.txt': 'include(CTest)', 'src/CMakeLists.txt': '' },
-    lines: [CMAKE_BUILD, 'ctest --test-dir build'],
+    files: {
+      'CMakeLists.txt': 'include(CTest)',
+      'src/CMakeLists.txt': '',
+      'out/build/debug/CMakeCache.txt': '',
+    },
+    lines: ['cmake --build out/build/debug', 'ctest --test-dir out/build/debug'],
   },
   {
     of: 'Gradle',
@@ -192,6 +203,6 @@ it('new settings get the mode of any other new file', async () => {
 it('a script file that is not executable is not offered', async () => {
   const root = projectOf({ 'scripts/build.mjs': '' });
   writeScript(join(root, 'scripts/lint'), './own-linter');
-  const lines = await findLines(root, defaultClassLists);
+  const lines = await linesIn(root);
   expect(lines.map(({ line }) => line)).toEqual(['scripts/lint']);
 });
