@@ -141,6 +141,62 @@ it('a check that has differed on a node is offloaded after the step that `init` 
   expect((await project.init('--yes', 'npm run test')).shown).toContain('Is offloaded to tower');
 });
 
+/** A project whose only line is `npm run test`, which runs this code as a test. */
+const shopWithTest = (code: string, files: Readonly<Record<string, string>> = {}) =>
+  shop({
+    'package.json': '{"scripts":{"test":"node --test"}}',
+    'a.test.js': `const fs = require('node:fs'); ${code}`,
+    ...files,
+  });
+const textOf = (cwd: string, path: string): string => readFileSync(join(cwd, path), 'utf8');
+
+const fixing = sharedRun(async () => {
+  const project = shopWithTest("fs.writeFileSync('draft.js', 'fixed');", { 'draft.js': 'mine' });
+  const { shown } = await project.init('--yes');
+  return { project, shown, draft: textOf(project.cwd, 'draft.js') };
+});
+
+it('a found line that has rewritten an untracked source on a node does not run here', async () => {
+  expect((await fixing()).draft).toBe('mine');
+});
+
+it('`init` says that such a line was not tried, and names the file', async () => {
+  expect((await fixing()).shown).toMatch(
+    /npm run test\n +Was not tried: on tower it has changed or deleted draft.js.\n +(?!Is off)\w/,
+  );
+});
+
+it('such a line runs here once the user names it', async () => {
+  const { project } = await fixing();
+  await project.init('--yes', 'npm run test');
+  expect(textOf(project.cwd, 'draft.js')).toBe('fixed');
+});
+
+it('a found line whose recipe would lose ignored files runs nowhere', async () => {
+  const { init } = shop({
+    'package.json': '{}',
+    Makefile: 'ci:\n\tcp .env.testing .env\n\trm -rf data\n\tnode --test\n',
+    '.gitignore': '.env\ndata\n',
+    '.env': 'A=mine\n',
+    '.env.testing': 'A=test\n',
+    'data/orders.csv': '1\n',
+  });
+  const { shown } = await init('--yes');
+  expect(shown).toMatch(
+    /Comparing `make ci`.*\n +Not tried here: it would remove or overwrite .env, data\./,
+  );
+});
+
+it('of the new files, `init` removes only those that both runs have made', async () => {
+  // A file in `.git` does not travel.
+  const { cwd, init } = shopWithTest(`fs.writeFileSync('report.xml', '');
+    if (fs.existsSync('.git/mark')) fs.writeFileSync('notes.txt', '');`);
+  writeTree(cwd, { '.git/mark': '' });
+  await init('--yes');
+  const left = ['report.xml', 'notes.txt'].filter((path) => existsSync(join(cwd, path)));
+  expect(left).toEqual(['notes.txt']);
+});
+
 it('`init --yes` decides no secret', async () => {
   const project = shop({ '.gitignore': '.env\n', '.env': 'A=b\n', 'package.json': '{}' });
   await project.init('--yes');

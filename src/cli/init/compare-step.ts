@@ -5,6 +5,7 @@ import { listingOf } from '../../client/project/this-project.ts';
 import { MeshError, namesOf } from '../../util/index.ts';
 import { comparisonView } from '../compare/comparison-view.ts';
 import { type Choice, isUnproven } from './choices.ts';
+import type { FileGuard } from './guards.ts';
 import { mayBeOffloaded, mayLeaveIfListed } from './outlook.ts';
 import { changeSetting, confirms, say, type Session, show, specOf } from './session.ts';
 
@@ -12,19 +13,21 @@ export interface CompareTerms {
   readonly sendsSecrets: boolean;
   /** The ids of the nodes of other platforms on which checks are compared, too. */
   readonly otherPlatforms: readonly string[];
+  readonly guard: FileGuard;
 }
 
-/** Null if the command was refused, which the user is told. */
+/** A text says why it was not tried, as a clause. */
 export async function compareChoice(
   session: Session,
   choice: Choice,
   terms: CompareTerms,
-): Promise<Comparison | null> {
+): Promise<Comparison | string> {
   const isForAnyOs = choice.isCheck && terms.otherPlatforms.length > 0;
   const spec = specOf(session, choice.line, isForAnyOs ? { os: 'any', arch: 'any' } : {});
   try {
     const comparison = await compareOnNodes(session.api, spec, {
       consent: consentFor(session, choice, terms),
+      ...(!choice.isGiven && { beforeLocalRun: (runs) => terms.guard.beforeLocalRun(runs) }),
       onProgress: ({ text }) => say(session, `  ${text}`),
       signal: session.signal,
     });
@@ -33,8 +36,9 @@ export async function compareChoice(
     return comparison;
   } catch (error) {
     if (!(error instanceof MeshError && error.code === 'refused')) throw error;
-    say(session, `  ${error.message}`);
-    return null;
+    return error.message;
+  } finally {
+    terms.guard.afterLocalRun();
   }
 }
 

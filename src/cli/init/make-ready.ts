@@ -11,7 +11,8 @@ import { printError, printJson } from '../output/print.ts';
 import { isUserAtTerminal } from '../project/deciding.ts';
 import { onSignal } from '../run/exit-code.ts';
 import { type Choice, confirmChoices, type Offer, offerOf } from './choices.ts';
-import { compareChoice } from './compare-step.ts';
+import { compareChoice, type CompareTerms } from './compare-step.ts';
+import { FileGuard, whyRecipeMayHarm } from './guards.ts';
 import { nodesOfOtherPlatforms, offerAnyOs, offerExclusion, offerSplit } from './offers.ts';
 import { type Outlook, outlookLines, outlookOf, whatNodesLack } from './outlook.ts';
 import { decideSecrets } from './secrets-step.ts';
@@ -46,6 +47,7 @@ export async function makeReady(
         api,
         program: context,
         root: project.root,
+        machineLists: project.machineLists,
         ownId,
         mode,
         json,
@@ -87,14 +89,15 @@ async function takeSteps(session: Session, offer: Offer): Promise<CommandReport[
   if (lacks.length > 0) say(session, '', ...lacks);
 
   const isPlan = session.mode === 'plan';
-  const comparisons = await compareAll(session, isPlan ? [] : ticked, secrets);
+  const trials = await compareAll(session, isPlan ? [] : ticked, secrets);
 
   say(session, '', isPlan ? 'As things are now:' : 'From now on:');
   const reports: CommandReport[] = [];
   for (const choice of choices) {
     const { line: command, runs, isTicked } = choice;
-    const comparison = comparisons.get(choice) ?? null;
-    const outlook = await outlookOf(session, choice, comparison);
+    const trial = trials.get(choice) ?? null;
+    const comparison = typeof trial === 'string' ? null : trial;
+    const outlook = await outlookOf(session, choice, trial);
     say(session, ...outlookLines(command, outlook));
     reports.push({ command, runs, ticked: isTicked, comparison, ...outlook });
   }
@@ -105,28 +108,28 @@ async function takeSteps(session: Session, offer: Offer): Promise<CommandReport[
   return reports;
 }
 
+/** A text says why a line was not tried. */
 async function compareAll(
   session: Session,
   ticked: readonly Choice[],
   secrets: SecretsReport,
-): Promise<ReadonlyMap<Choice, Comparison | null>> {
+): Promise<ReadonlyMap<Choice, Comparison | string>> {
   const unlike = await nodesOfOtherPlatforms(session);
   const others = secrets.answers.map(({ node_id: id }) => id);
   const terms = {
     sendsSecrets: firstSentSecret(secrets, others) !== undefined,
     otherPlatforms: unlike.map(({ id }) => id),
+    guard: new FileGuard(session),
   };
 
   // A check may need what a build makes, and its pass counts only for the lockfile that it has seen.
   const checks = ticked.filter(({ isCheck }) => isCheck);
   const builds = ticked.filter(({ isCheck }) => !isCheck);
 
-  const comparisons = new Map<Choice, Comparison | null>();
-  for (const [at, choice] of [...builds, ...checks].entries()) {
-    say(session, '', `Comparing \`${choice.line}\` (${at + 1} of ${ticked.length})`);
-    comparisons.set(choice, await compareChoice(session, choice, terms));
-  }
-
+  const trials = await tryEach(session, [...builds, ...checks], terms);
+  const comparisons = new Map(
+    trials.entries().map(([choice, trial]) => [choice, typeof trial === 'string' ? null : trial]),
+  );
   await offerAnyOs(
     session,
     unlike,
@@ -134,5 +137,28 @@ async function compareAll(
   );
   for (const check of checks) await offerExclusion(session, check);
   await offerSplit(session, comparisons);
-  return comparisons;
+  return trials;
+}
+
+async function tryEach(
+  session: Session,
+  choices: readonly Choice[],
+  terms: CompareTerms,
+): Promise<ReadonlyMap<Choice, Comparison | string>> {
+  // All recipes are read first, so that what an earlier line makes is not taken for the user's.
+  const harms = await Array.fromAsync(choices, ({ line, isGiven }) =>
+    isGiven ? null : whyRecipeMayHarm(session, line),
+  );
+  const trials = new Map<Choice, Comparison | string>();
+  try {
+    for (const [at, choice] of choices.entries()) {
+      say(session, '', `Comparing \`${choice.line}\` (${at + 1} of ${choices.length})`);
+      const trial = harms[at] ?? (await compareChoice(session, choice, terms));
+      if (typeof trial === 'string') say(session, `  Not tried here: ${trial}.`);
+      trials.set(choice, trial);
+    }
+  } finally {
+    terms.guard.removeMadeFiles();
+  }
+  return trials;
 }

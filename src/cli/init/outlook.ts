@@ -9,7 +9,12 @@ const FAILS_HERE =
   'Is not ready: it fails here. Until it passes, a run on another node may be repeated here';
 
 /** The form of `--json`. */
-export interface Outlook {
+export interface Outlook extends Prospect {
+  /** Why it has not run here; null if it has. */
+  readonly why_not_tried: string | null;
+}
+
+interface Prospect {
   /** The other nodes to which automatic routing may send it. None count if it has failed here. */
   readonly offloaded_to: readonly string[];
   /** Null if it may be offloaded. */
@@ -57,16 +62,36 @@ export async function whatNodesLack(session: Session, lines: readonly string[]):
   return [...sentences];
 }
 
-/** @param comparison null if it was not compared */
+/** @param trial a text says why it was not tried; null if no trial was begun */
 export async function outlookOf(
   session: Session,
   choice: Choice,
-  comparison: Comparison | null,
+  trial: Comparison | string | null,
 ): Promise<Outlook> {
+  const prospect = await prospectOf(session, choice, typeof trial === 'string' ? null : trial);
+  if (typeof trial === 'string') {
+    const step = choice.isGiven ? null : `to try it all the same, ${runInitFor(choice)}`;
+    return { ...prospect, step: prospect.step ?? step, why_not_tried: trial };
+  }
+  if (trial !== null)
+    return {
+      ...prospect,
+      why_not_tried: trial.runs.length > 0 ? null : 'no other node can run it',
+    };
+  return { ...prospect, why_not_tried: choice.isTicked ? 'this is a plan' : 'it is not ticked' };
+}
+
+const runInitFor = ({ line }: Choice): string => `run \`${cliCommand(`init ${quoteWord(line)}`)}\``;
+
+async function prospectOf(
+  session: Session,
+  choice: Choice,
+  comparison: Comparison | null,
+): Promise<Prospect> {
   const report = await explain(session, choice.line, true);
   const nodes = otherCandidates(session, report);
   const route = report.error?.message ?? report.route;
-  const runInit = `run \`${cliCommand(`init ${quoteWord(choice.line)}`)}\``;
+  const runInit = runInitFor(choice);
 
   const [local, ...others] = comparison?.runs ?? [];
   if (local?.verdict === 'local' && local.return_code !== 0) {
@@ -86,17 +111,19 @@ export async function outlookOf(
   return stays(route, report.steps?.join('; and ') || null);
 }
 
-const stays = (why: string, step: string | null): Outlook => ({
+const stays = (why: string, step: string | null): Prospect => ({
   offloaded_to: [],
   why_not: why,
   step,
 });
 
 export function outlookLines(line: string, outlook: Outlook): string[] {
-  const { offloaded_to: nodes, why_not: whyNot, step } = outlook;
-  const where = whyNot ?? `Is offloaded to ${namesOf(nodes)} whenever that is quicker`;
+  const { offloaded_to: nodes, why_not: whyNot, why_not_tried: whyNotTried, step } = outlook;
+  const verb = whyNotTried === null ? 'Is' : 'May still be';
+  const where = whyNot ?? `${verb} offloaded to ${namesOf(nodes)} whenever that is quicker`;
   return [
     `  ${line}`,
+    ...(whyNotTried === null ? [] : [`    Was not tried: ${whyNotTried}.`]),
     `    ${where.replace(/\.$/, '')}.`,
     ...(step === null ? [] : [`    → ${step}`]),
   ];

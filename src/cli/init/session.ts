@@ -4,6 +4,7 @@ import {
   type SettingChange,
 } from '../../client/project/this-project.ts';
 import type { ApiClient, JobSpec } from '../../client/types.ts';
+import type { MachineLists } from '../../commands/rules/classes/class-lists.ts';
 import type { OwnProgram } from '../../split/split-job.ts';
 import { escapeControls, MeshError } from '../../util/index.ts';
 import type { JobOptions } from '../job-options.ts';
@@ -18,6 +19,7 @@ export interface Session {
   readonly api: ApiClient;
   readonly program: OwnProgram;
   readonly root: string;
+  readonly machineLists: MachineLists;
   readonly ownId: string;
   readonly mode: Mode;
   readonly json: boolean;

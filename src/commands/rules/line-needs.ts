@@ -15,6 +15,8 @@ export interface NamedFile {
   readonly access: Access;
   /** The word that names the file, for messages. */
   readonly word?: string;
+  /** False if it stands in the recipe of a file, or in an assignment of a makefile. */
+  readonly isOfTask?: boolean;
 }
 
 /**

@@ -317,7 +317,11 @@ function walkSource(
         written: { call: invocation, line: course },
       })),
     ),
-    changes: walks.flatMap((walk) => needsOf(walk).files.filter(isChange)),
+    changes: walks.flatMap((walk) =>
+      needsOf(walk)
+        .files.filter(isChange)
+        .map((file) => ({ ...file, isOfTask: walk.isOfTask })),
+    ),
     course: goals === null ? walks[0]?.course : undefined,
     flowFor: (subcommand, exists) =>
       makefile

@@ -40,7 +40,7 @@ export function isAmongOwnFiles(scope: Scope, path: string, ignoredFolder: strin
   return !folders.some(isFilledByTools) && !isTestData(path.slice(ignoredFolder.length));
 }
 
-function isFilledByTools(folder: string): boolean {
+export function isFilledByTools(folder: string): boolean {
   const name = nameOf(folder).toLowerCase();
   if (MADE_BY_TOOLS.has(name) || HIDDEN_BUILD_FOLDERS.has(name) || BUILD_TREE.test(name))
     return true;
