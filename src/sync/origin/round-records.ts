@@ -11,11 +11,12 @@ import {
 import { SHARED_TREE } from '../../protocol/sync/tree-session.ts';
 import { pinsProject } from '../rules/newest-products.ts';
 import type { Project } from '../thread/executor-interface.ts';
-import type {
-  NoticeFact,
-  RoundOutcome,
-  RoundRequest,
-  TreeTerms,
+import {
+  type NoticeFact,
+  type RoundOutcome,
+  type RoundRequest,
+  servesOnlyTries,
+  type TreeTerms,
 } from '../thread/origin-interface.ts';
 import type { ProjectRegistry } from './project-registry.ts';
 import type { DueRound } from './round-request.ts';
@@ -186,9 +187,7 @@ export class RoundRecords {
   /** Automatic routing sends later jobs to the node with products too large to come home. */
   #noteProductsLeftThere({ terms, request, outcome }: FinishedRound): void {
     if (request.kind !== 'full' || request.budget === null || terms.tree !== SHARED_TREE) return;
-    const hasOnlyFailedTries =
-      request.jobs.length > 0 && request.jobs.every(({ isFailedTry }) => isFailedTry);
-    if (hasOnlyFailedTries) return;
+    if (servesOnlyTries(request)) return;
     // What a clock keeps there of a build is made here again, and a check makes nothing to follow.
     const mayBeFollowed = request.jobs.some(
       (job) => job.purpose !== 'check' && !job.wantsBuildHere,

@@ -45,6 +45,7 @@ export interface Demand {
   /** Set if a job starts in the tree after this round. */
   readonly starting?: {
     readonly job: JobId;
+    readonly isCompared?: boolean | undefined;
     readonly onProgress: (progress: RoundProgress) => void;
     /** Called before the project's next round begins, so that the next round knows of the job. */
     readonly onRoundEnded: (outcome: RoundOutcome) => void;
@@ -108,6 +109,7 @@ export function roundRequestOf(due: DueRound, sources: RequestSources): RoundReq
     hasDeadLocks: hasDeadLocksBesideFollowers(due) || undefined,
     followsInstall: isDemandedFor(due, 'installed'),
     starting: demands.flatMap(({ starting }) => starting?.job ?? []),
+    startsComparison: demands.some(({ starting }) => starting?.isCompared),
     includedByStarting: demands.flatMap((demand) =>
       demand.starting === undefined ? [] : (demand.terms.scan.typedInclude ?? []),
     ),

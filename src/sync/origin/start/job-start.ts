@@ -304,6 +304,7 @@ export class JobStart {
     const { signal } = this.#abort;
     const starting: Demand['starting'] = {
       job: this.job.key.job,
+      isCompared: this.job.spec.compared,
       onProgress: (progress) => this.#reportProgress('syncing', progress),
       onRoundEnded: (outcome) =>
         void this.#failOnError(async () => this.#onRoundEnded(terms, outcome)),

@@ -39,7 +39,7 @@ export function noteLargeBuilds(syncState: SyncState, { jobs, states, scans }: S
   const { largeBuilds: earlier = [] } = syncState.facts;
   if (earlier.length + states.overBudget.length === 0) return;
 
-  const ended = jobs.filter(({ stage }) => stage !== 'running');
+  const ended = jobs.filter(({ stage, isFailedTry }) => stage !== 'running' && !isFailedTry);
   const hasCheckOrBuild = ended.some(({ purpose }) => purpose !== undefined);
   const start = startOf(ended, syncState, scans);
   const left = new Set<string>();
@@ -57,7 +57,7 @@ export function noteLargeBuilds(syncState: SyncState, { jobs, states, scans }: S
   syncState.update({ largeBuilds: largeBuilds.slice(0, LARGE_BUILDS_MAX) });
 }
 
-function startOf(jobs: readonly RoundJob[], syncState: SyncState, scans: Scans): JobsStart {
+export function startOf(jobs: readonly RoundJob[], syncState: SyncState, scans: Scans): JobsStart {
   const sinceMs = firstStartMs(jobs);
   // After a restart, only the times of files tell what the command wrote.
   const entries = lastScanUpTo(syncState, sinceMs)?.entries ?? scans.there.entries;

@@ -13,6 +13,7 @@ import type { Compared, Scans, Situation } from '../situation.ts';
 import { RoundError, type ScanThere } from '../tree-client.ts';
 import { repositoriesOfRound } from '../comparing/clones.ts';
 import { compareAndMendAgreedState } from '../comparing/differences.ts';
+import { clearLeftByTries, noteLeftByTries } from '../comparing/failed-tries.ts';
 import { openGit } from './git-steps.ts';
 import { clearOtherInstalls } from '../comparing/kept-dependencies.ts';
 import { recoverRenames, renameFolders } from '../comparing/renaming.ts';
@@ -69,7 +70,9 @@ async function compareOnce(round: Round): Promise<Situation | OnlyCleared> {
   if (hasClearedInstalls) return 'only cleared the tree';
 
   const states = await compareAndMendAgreedState(round, scans);
-  return assessSituation(round, scans, states, jobs);
+  const situation = await assessSituation(round, scans, states, jobs);
+  noteLeftByTries(round.syncState, situation);
+  return (await clearLeftByTries(round, scans)) ? 'only cleared the tree' : situation;
 }
 
 const isRunning = ({ stage }: RoundJob): boolean => stage === 'running';

@@ -137,7 +137,7 @@ function reasonFinder(
 }
 
 /** Files that take no part in a round are not read, so their size and time have to do. */
-const looksAlike = (one: Entry, other: Entry | undefined): boolean =>
+export const looksAlike = (one: Entry, other: Entry | undefined): boolean =>
   one.kind === 'file' ? seemsTheSame(one, other) : isEquivalent(one, other);
 
 /**
