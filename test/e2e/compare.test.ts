@@ -1,6 +1,6 @@
 /** `meshwork compare` on `desk`, with differences that are planted on `tower`. */
 import { execFileSync } from 'node:child_process';
-import { chmodSync, existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { chmodSync, existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { Comparison } from '../../src/client/compare/comparison.ts';
@@ -106,6 +106,24 @@ it('teaches the pass and the skips, so that the next run needs no second try', a
   expect(ran()).toEqual(['tower', 'desk', 'tower']);
 });
 
+it('says in the routes of its jobs what they are', async () => {
+  const { runs } = await project('').compare();
+  const { jobs } = (await desk.json(['jobs'])) as JobsReport;
+  const routes = runs.map(({ job_id: id }) => jobs.find(({ job }) => job === id)?.route);
+
+  expect(routes).toEqual([
+    'Runs locally: it is a run of a comparison',
+    'Runs on tower: it is a run of a comparison',
+  ]);
+});
+
+it('is not counted by `stats`', async () => {
+  const { compare, options } = project('');
+  await compare();
+
+  expect(await desk.json(['stats'], options)).toMatchObject({ commands: 0 });
+});
+
 it('exits with 2 if all fail', async () => {
   const { code, outcome } = await project('process.exit(1);').compare();
   expect({ code, outcome }).toEqual({ code: 2, outcome: 'all fail' });
@@ -201,6 +219,18 @@ it.each(['make check', 'make build'])(
     expect(git('status', '--porcelain', '--ignored')).toBe('');
   },
 );
+
+it('lets no later build bring home the large folder that it has left on the node', async () => {
+  const { compare, cwd, options } = project(`fs.mkdirSync('out', { recursive: true });
+    const isFirst = fs.readFileSync(notes + '/ran', 'utf8') === 'tower\\n';
+    if (isFirst) for (let name = 0; name <= ${IGNORED_FILES_MAX}; name++) fs.writeFileSync('out/' + name, node);
+    else fs.writeFileSync('out/by-' + node, '');`);
+  await compare('make build', '--yes');
+  writeTree(cwd, { 'out/0': 'mine' });
+  await desk.must(['run', '--', 'make build'], options);
+
+  expect(readdirSync(join(cwd, 'out')).toSorted()).toEqual(['0', 'by-desk', 'by-tower']);
+});
 
 describe('with two other nodes', () => {
   beforeAll(() => mesh.node('laptop').must(['undrain']));

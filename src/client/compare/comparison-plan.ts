@@ -72,6 +72,7 @@ export async function planComparison(
 export const localSpecOf = (spec: JobSpec): JobSpec => ({
   ...spec,
   target: { kind: 'local' },
+  compared_here: true,
   requires: { ...spec.requires, os: null, arch: null },
 });
 

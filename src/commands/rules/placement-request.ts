@@ -26,6 +26,8 @@ export interface PlacementRequest {
   readonly jobClass: CommandClass;
   readonly classReason: string;
   readonly target: Target;
+  /** `compare` has named the node, and not the user. */
+  readonly isOfComparison?: true;
   readonly requires: Requirements;
   /**
    * Why automatic routing must choose another node, whatever its platform and the command's class;

@@ -19,6 +19,7 @@ type OfPurpose =
   | 'of_map'
   | 'of_split'
   | 'compared'
+  | 'compared_here'
   | 'counts_skips'
   | 'avoid'
   | 'serves'

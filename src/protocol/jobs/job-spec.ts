@@ -311,6 +311,8 @@ export const jobSpecSchema = z.object({
   of_split: z.literal(true).optional(),
   /** It is a run of `compare` on another node. It has its tree to itself, and all its changes are held. */
   compared: z.literal(true).optional(),
+  /** It is the local run of `compare`, whose changes are the project's. */
+  compared_here: z.literal(true).optional(),
   /** It may call plain `go test`, whose skipped tests are to be counted by a catcher. */
   counts_skips: z.literal(true).optional(),
   /**
@@ -365,6 +367,9 @@ export const runsInBackground = (spec: Pick<JobSpec, 'durable'>): boolean => spe
 /** Whether the job is one of those of a `map`, a `parallel_execute` or a split run. */
 export const isItemOfBatch = ({ batch, sole }: Pick<JobSpec, 'batch' | 'sole'>): boolean =>
   batch !== undefined && sole !== true;
+
+export const isOfComparison = ({ compared, compared_here: here }: JobSpec): boolean =>
+  compared === true || here === true;
 
 /**
  * Whether meshwork chooses among all nodes for a job that needs no files. It then runs in the home

@@ -26,6 +26,7 @@ import { isInheritedVariable } from '../../../protocol/jobs/inherited-variables.
 import {
   type ClientEnvironment,
   isItemOfBatch,
+  isOfComparison,
   type JobSpec,
   spreadsToHomes,
 } from '../../../protocol/jobs/job-spec.ts';
@@ -273,6 +274,7 @@ const placementByWords = (spec: JobSpec, classified: Classification) => ({
   classReason: classified.reason,
   target: spec.target,
   requires: spec.requires,
+  ...(isOfComparison(spec) && { isOfComparison: true as const }),
   ...(spec.shell === true || isSlotless(spec, classified) ? { slotless: true as const } : {}),
   ...(classified.coreUse !== null && { coreUse: classified.coreUse }),
   ...(classified.containers === null ? {} : { usesContainers: true as const }),

@@ -3,6 +3,7 @@ import {
   type LocalCause,
   NOTICE_CHARS_MAX,
 } from '../../../protocol/jobs/job-record.ts';
+import { isOfComparison } from '../../../protocol/jobs/job-spec.ts';
 import { bounded } from '../../../util/index.ts';
 import type { JobResult } from '../../rules/scheduling/origin-job.ts';
 import type { Verdict } from '../../verdict/facts.ts';
@@ -46,7 +47,12 @@ export function outcomeFieldsOf(
 /** Servers, shells, groups, compared runs and meshwork's own work have no class in their record. */
 function countedClassOf({ spec, prepared }: ActiveJob): JobRecord['class'] {
   const isCommand = spec.serves === undefined && spec.shell !== true && spec.group === undefined;
-  if (!isCommand || spec.compared || prepared === null || prepared.placement.slotless === true)
+  if (
+    !isCommand ||
+    isOfComparison(spec) ||
+    prepared === null ||
+    prepared.placement.slotless === true
+  )
     return undefined;
   return isHostOfSplitRun(spec) ? undefined : prepared.placement.jobClass;
 }

@@ -4,11 +4,13 @@ import { asObjection, type ReasonToStay } from '../../../commands/rules/reasons-
 import type { LocalCause } from '../../../protocol/jobs/job-record.ts';
 import { isEndedByListing } from '../stats/remedies.ts';
 import type { Rejection } from './candidate.ts';
-import { objectionText } from './route-text.ts';
+import { COMPARED, objectionText } from './route-text.ts';
 import type { Findings } from './routes.ts';
 import { stepsToLeave } from './steps-to-leave.ts';
 
-export const ASKED_FOR: LocalCause = { code: 'asked', text: 'you asked for this machine' };
+/** The cause of a job that names this machine. */
+export const askedCauseOf = ({ isOfComparison }: Findings['request']): LocalCause =>
+  isOfComparison ? COMPARED : { code: 'asked', text: 'you asked for this machine' };
 
 export function localCauseOf(findings: Findings): LocalCause {
   const { choice, ranked, missingCopies } = findings;

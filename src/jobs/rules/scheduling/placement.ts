@@ -5,7 +5,7 @@ import { type ErrorCode, type NodeId, assert, ID_CHARS_SHOWN } from '../../../ut
 import { type Candidate, isDrained, type Rejection, type UnseenMember } from './candidate.ts';
 import { type Choice, chooseNodes } from './eligible-nodes.ts';
 import { fitVersions } from './fitting-versions.ts';
-import { ASKED_FOR, localCauseOf } from './local-cause.ts';
+import { askedCauseOf, localCauseOf } from './local-cause.ts';
 import { findMissingCopies } from './missing-copies.ts';
 import {
   type Assessment,
@@ -25,7 +25,7 @@ import {
 import { handicapOf, rank, type Scored } from './ranking.ts';
 import { predicateOf, reasonOf, reasonsText } from '../../../protocol/jobs/refusal-reasons.ts';
 import { toolDifferences } from './requirements.ts';
-import { NAMED, noNodeText, routeText } from './route-text.ts';
+import { COMPARED, NAMED, noNodeText, routeText } from './route-text.ts';
 import { routeSentences } from './routes.ts';
 import { loadBeforeRun, type RunLoad } from './run-load.ts';
 import { findTimingRun } from './timing-runs.ts';
@@ -86,7 +86,8 @@ export function place(request: PlacementRequest, context: PlacementContext): Pla
   assert(self !== undefined, 'this node is not among its own nodes');
   const { target } = request;
   if (target.kind === 'node') return placeOnNamed(target.node, self, request, context);
-  if (target.kind === 'local') return placeOn(self, self, request, context, ASKED_FOR.text);
+  if (target.kind === 'local')
+    return placeOn(self, self, request, context, askedCauseOf(request).text);
   return placeAutomatically(self, request, context);
 }
 
@@ -106,7 +107,8 @@ function placeOnNamed(
     return { kind: 'impossible', code, message, rejected: [] };
   }
   const node = found.value;
-  if ('facts' in node) return placeOn(node, self, request, context, NAMED);
+  const why = request.isOfComparison ? COMPARED.text : NAMED;
+  if ('facts' in node) return placeOn(node, self, request, context, why);
   const rejected = [unseenRejection(node)];
   const message = impossibleMessage(rejected, self.id);
   return { kind: 'impossible', code: codeOf(UNSEEN_REASONS, node), message, rejected };
@@ -144,7 +146,7 @@ function placeOn(
   const expected = expectedOf(self, request, context);
   const scored = rank([node], self, expected, context.random);
   const ordered = toRankedCandidates(scored, self, request, context, expected, () => why).map(
-    (one) => (one.isSelf ? { ...one, localCause: ASKED_FOR } : one),
+    (one) => (one.isSelf ? { ...one, localCause: askedCauseOf(request) } : one),
   );
   return {
     kind: 'candidates',

@@ -5,6 +5,7 @@ import type { Candidate, Rejection } from './candidate.ts';
 
 const NODES_NAMED_MAX = 3;
 export const NAMED = 'you named that node';
+export const COMPARED = { code: 'compared', text: 'it is a run of a comparison' };
 export const NO_NODE = 'no node can take this command';
 
 /**

@@ -1,16 +1,19 @@
 // Adds up where this node's heavy commands ran, and what kept the others here. It only counts what
 // the records have measured.
-import type { JobRecord } from '../../../protocol/jobs/job-record.ts';
+import type { JobRecord, LocalCause } from '../../../protocol/jobs/job-record.ts';
 import type { CauseTotal, NodeTotal, StatsReport } from '../../../protocol/jobs/stats-report.ts';
 import { LONG_WORK_S } from '../../../protocol/limits.ts';
 import { assert, largestOf, MS_PER_SECOND, sumOf } from '../../../util/index.ts';
-import { listedCommand } from '../part-title.ts';
+import { listedCommand, readPartTitle } from '../part-title.ts';
 import { hasSucceeded } from '../run-object.ts';
-import { firstSentenceOf } from '../scheduling/route-text.ts';
-import { remedyFor } from './remedies.ts';
+import { COMPARED, firstSentenceOf } from '../scheduling/route-text.ts';
+import { type Hindsight, remedyFor } from './remedies.ts';
 
 const CAUSES_MAX = 16;
 const UNKNOWN = { code: 'unknown', text: 'the daemon restarted while it ran' };
+const SPLIT = { code: 'split', text: 'it is a part of a split run' };
+/** The remedy names this step, as long as it helps. */
+const UNMARK_HINT = / \(`[^`]*unmark [^)]*\)/g;
 
 export interface StatsScope {
   /** Null for all projects. */
@@ -34,8 +37,11 @@ function isHeavy(job: JobRecord): boolean {
   return job.duration_ms >= LONG_WORK_S * MS_PER_SECOND;
 }
 
-/** Split runs and `compare` ask for this machine, too, so such a job shows nothing to change. */
-const wasKeptHere = (job: JobRecord): boolean => job.local_cause?.code !== 'asked';
+const hasPassed = (job: JobRecord): boolean => hasSucceeded(job) && job.check_code === undefined;
+
+/** A split run asks for this machine, too, but not by its user's wish. */
+const causeOf = ({ local_cause: cause = UNKNOWN, command }: JobRecord): LocalCause =>
+  cause.code === 'asked' && readPartTitle(command) !== null ? SPLIT : cause;
 
 /** @param records of the jobs that were submitted at this node */
 export function statsOf(records: Jobs, { repository, periodMs, nowMs }: StatsScope): StatsReport {
@@ -60,7 +66,7 @@ export function statsOf(records: Jobs, { repository, periodMs, nowMs }: StatsSco
     local_ms: timeOf(local),
     second_tries_ms: timeOf(secondTries),
     confirming_tries: totalOf(confirmingTriesOf(secondTries)),
-    causes: causesOf(local.filter(wasKeptHere), offloaded),
+    causes: causesOf(local, offloaded, records),
     nodes: groupsByTime(counted, (job) => job.executed_on_id).map(nodeTotalOf),
     repository,
     from_ms: fromMs,
@@ -86,12 +92,25 @@ function nodeTotalOf(jobs: Jobs): NodeTotal {
 
 /** A second try that has passed shows that second tries are worth their time. */
 function confirmingTriesOf(secondTries: Jobs): Jobs {
-  const passed = secondTries.filter((job) => hasSucceeded(job) && job.check_code === undefined);
+  const passed = secondTries.filter(hasPassed);
   const lastPassMs = largestOf([0, ...passed.map(endOf)]);
   return secondTries.filter((job) => job.confirms_failure === true && endOf(job) > lastPassMs);
 }
 
-function causesOf(local: Jobs, offloaded: Jobs): CauseTotal[] {
+function hindsightOf(lastHere: JobRecord, records: Jobs): Hindsight {
+  const isCompared = (job: JobRecord): boolean => causeOf(job).code === COMPARED.code;
+  const ofProject = records.filter((job) => repositoryOf(job) === repositoryOf(lastHere));
+  const since = ofProject.filter(
+    (job) => job.command === lastHere.command && endOf(job) >= endOf(lastHere),
+  );
+  return {
+    isProjectCompared: ofProject.some(isCompared),
+    isComparedSince: since.some(isCompared),
+    hasPassedSince: since.some(hasPassed),
+  };
+}
+
+function causesOf(local: Jobs, offloaded: Jobs, records: Jobs): CauseTotal[] {
   const offloadedByLine = Map.groupBy(offloaded, lineOf);
   const isOffloadedSince = (ofLine: Jobs): boolean => {
     const lastHere = newestOf(ofLine);
@@ -100,18 +119,18 @@ function causesOf(local: Jobs, offloaded: Jobs): CauseTotal[] {
   };
 
   // Two missing tools have one code, but are two causes, since their remedies differ.
-  const causeKeyOf = ({ local_cause: cause }: JobRecord) => `${cause?.code} ${cause?.remedy}`;
+  const causeKeyOf = (job: JobRecord) => `${causeOf(job).code} ${causeOf(job).remedy}`;
   return groupsByTime(local, causeKeyOf)
     .slice(0, CAUSES_MAX)
     .map((jobs) => {
       const lines = groupsByTime(jobs, lineOf);
       const example = newestOf(lines[0]);
-      const cause = example.local_cause ?? UNKNOWN;
+      const cause = causeOf(example);
       return {
         code: cause.code,
         ...totalOf(jobs),
-        remedy: remedyFor(cause, example.command),
-        text: firstSentenceOf(cause.text),
+        remedy: remedyFor(cause, example.command, hindsightOf(example, records)),
+        text: firstSentenceOf(cause.text).replaceAll(UNMARK_HINT, ''),
         command: listedCommand(example.command),
         project: example.project ?? '',
         cwd: example.again?.cwd ?? example.project ?? '',

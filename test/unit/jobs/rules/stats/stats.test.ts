@@ -1,4 +1,6 @@
 import { expect, test } from 'vitest';
+import { partTitle } from '../../../../../src/jobs/rules/part-title.ts';
+import { whyFailingStays } from '../../../../../src/jobs/rules/tries/try-texts.ts';
 import type { JobRecord } from '../../../../../src/protocol/jobs/job-record.ts';
 import { DAY_MS, HOUR_MS } from '../../../../../src/util/index.ts';
 import { ago, counted, keptBy, NOW_MS, ON_TOWER, ran } from '../../../../fixtures/counted-jobs.ts';
@@ -40,8 +42,41 @@ test.each<{ what: string; job: Partial<JobRecord>; commands: number }>([
   expect(counted([ran('a', 60, job)], { repository: '/app' }).commands).toBe(commands);
 });
 
-test('a job that was sent to this machine, as by a split run or `compare`, was not kept here', () => {
-  expect(counted([ran('a', 60, keptBy('asked'))])).toMatchObject({ local: 1, causes: [] });
+test.each([
+  { what: 'a command with --local', line: 'a', code: 'asked' },
+  { what: 'a part of a split run', line: `${partTitle('a', 'part 1')}\na`, code: 'split' },
+])('$what has a cause', ({ line, code }) => {
+  expect(counted([ran(line, 60, keptBy('asked'))]).causes).toMatchObject([{ code, commands: 1 }]);
+});
+
+const compared = (line: string, more: Partial<JobRecord>): JobRecord =>
+  ran(line, 9, { ...keptBy('compared'), class: undefined, ...more });
+
+test.each([
+  { code: 'second_try', what: 'another line', job: compared('b', ago(1)), step: 'compare -- a' },
+  { code: 'second_try', what: 'it earlier', job: compared('a', ago(DAY_MS)), step: 'compare -- a' },
+  { code: 'second_try', what: 'it since', job: compared('a', ago(1)), step: 'explain' },
+  {
+    code: 'second_try',
+    what: 'another project',
+    job: compared('a', { project: '/b' }),
+    step: 'init',
+  },
+  { code: 'only_a_name', what: 'it since', job: compared('a', ago(1)), step: 'explain' },
+  { code: 'only_a_name', what: 'another line', job: compared('b', ago(1)), step: 'init a' },
+])('after a comparison of $what, the remedy for $code is `$step`', ({ code, job, step }) => {
+  const { causes } = counted([ran('a', 9, keptBy(code)), job]);
+  expect(causes[0]?.remedy).toContain(`\`meshwork ${step}`);
+});
+
+test.each([
+  { code: 'earlier_run', exit: 1, isNamed: true },
+  { code: 'earlier_run', exit: 0, isNamed: false },
+  { code: 'marked_line', exit: 0, isNamed: true },
+])('for $code, `unmark` is named after exit $exit: $isNamed', ({ code, exit, isNamed }) => {
+  const cause = { code, text: whyFailingStays('3f'), remedy: 'meshwork unmark 3f' };
+  const { causes } = counted([ran('a', 9, { local_cause: cause, return_code: exit })]);
+  expect(JSON.stringify(causes).includes('unmark')).toBe(isNamed);
 });
 
 test('a cause is told without the hints that its remedy would repeat', () => {
@@ -77,6 +112,8 @@ test.each([
   { code: 'second_try', remedy: '`meshwork init`' },
   { code: 'only_a_name', remedy: "`meshwork init 'bin/ci -q'`" },
   { code: 'secret_file', remedy: '`meshwork secrets`' },
+  { code: 'no_copy', remedy: '`meshwork run --on NODE -- true`' },
+  { code: 'asked', remedy: '`--local`' },
   { code: 'draining', remedy: '`meshwork status`' },
   { code: 'file_lock', remedy: "`meshwork explain --auto -- 'bin/ci -q'`" },
 ])('the remedy for $code names $remedy', ({ code, remedy }) => {
