@@ -4,6 +4,7 @@ import { chmodSync, existsSync, readdirSync, readFileSync, writeFileSync } from 
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { Comparison } from '../../src/client/compare/comparison.ts';
+import type { RunObject } from '../../src/client/types.ts';
 import type { ExplainReport, JobsReport } from '../../src/protocol/control-reports.ts';
 import { barePath } from '../fixtures/bare-machine.ts';
 import { isAlive, TestMesh, type TestNode } from '../fixtures/nodes.ts';
@@ -108,8 +109,8 @@ it('teaches the pass and the skips, so that the next run needs no second try', a
 
 it('says in the routes of its jobs what they are', async () => {
   const { runs } = await project('').compare();
-  const { jobs } = (await desk.json(['jobs'])) as JobsReport;
-  const routes = runs.map(({ job_id: id }) => jobs.find(({ job }) => job === id)?.route);
+  const { jobs } = (await desk.json(['jobs'])) as { jobs: RunObject[] };
+  const routes = runs.map(({ job_id: id }) => jobs.find((job) => job.job_id === id)?.route);
 
   expect(routes).toEqual([
     'Runs locally: it is a run of a comparison',
