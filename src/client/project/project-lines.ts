@@ -150,9 +150,10 @@ const textOf = ({ written, text }: Invocation['argv'][number]): string => writte
 const wordsOf = ({ invocation }: WorkingCommand): string => invocation.argv.map(textOf).join(' ');
 
 function programOf({ invocation }: WorkingCommand): string {
-  const { name, args } = invocation;
+  const { name, args, argv } = invocation;
   if (isCompiler(invocation)) return 'a compiler';
-  if (isStandIn(name) || isComputed(name)) return 'a program whose name is not known';
+  const [typed = name] = argv.map(textOf);
+  if (isStandIn(typed) || isComputed(typed)) return 'a program whose name is not known';
   const [first = ''] = args.map(textOf);
   return /^\w[\w./:-]*$/.test(first) ? `${name} ${first}` : name;
 }

@@ -146,6 +146,13 @@ it('a row names the programs of a recipe, without their computed words', async (
   expect(shown).toMatch(/runs go test, own-tool$/m);
 });
 
+it('a row says so if a recipe computes the name of a program', async () => {
+  const Makefile =
+    'BIN := $(shell pwd)/bin\ntest:\n\tpytest\n\t$(BIN)/own $(BIN)\n\t$(shell which x) y\n';
+  const { shown } = await projectOf({ Makefile })('plan');
+  expect(shown).toMatch(/runs pytest, a program whose name is not known$/m);
+});
+
 it.each(['ask', 'yes'] as const)('a second `init` in the mode %s remembers', async (mode) => {
   const init = projectOf(OWN_SCRIPTS);
   await init('ask', { answers: ['2'] });
