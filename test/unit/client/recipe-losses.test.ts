@@ -68,12 +68,12 @@ it.each([
   { recipe: 'rm -rf data', path: 'data' },
   { recipe: 'rm -f data/*.csv', path: 'data/orders.csv' },
   { recipe: 'rm -f data/$$NAME', path: 'data/orders.csv' },
-  { recipe: 'mkdir -p data && cp -r samples/* data', path: 'data' },
+  { recipe: 'mkdir -p data && cp -R samples/* data', path: 'data' },
   { recipe: '$(RM) -r data', path: 'data' },
   { recipe: 'rm -rf lib', path: 'lib' },
   { recipe: 'rm lib/local.json', path: 'lib/local.json' },
   { recipe: 'rm -rf node_modules', path: 'node_modules' },
-  { recipe: 'sed -i s/a/b/ main.c', path: 'main.c' },
+  { recipe: 'perl -i -pe s/a/b/ main.c', path: 'main.c' },
 ])('a recipe with `$recipe` loses $path', async ({ recipe, path }) => {
   expect((await lossesOfRecipe(recipe)).paths).toEqual([path]);
 });
