@@ -55,7 +55,9 @@ export const c: Toolchain = {
         '--style --fallback-style --assume-filename --lines --offset --length --cursor',
     },
   },
-  testSummaries: [{ of: 'meson test', counts: /Ok: {4,}\d|Skipped: {8,}(\d+) *$/ }],
+  testSummaries: [
+    { of: 'meson test', ran: /Ok: {4,}(\d+)/, counts: /Ok: {4,}\d|Skipped: {8,}(\d+) *$/ },
+  ],
   machineCode: {
     sources: 'c cc cpp cxx m mm s',
     madeBy: {

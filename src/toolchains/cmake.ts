@@ -74,6 +74,7 @@ export const cmake: Toolchain = {
   testSummaries: [
     {
       of: 'ctest',
+      ran: /% tests passed.{0,30} out of (\d+)/,
       counts: /% tests passed|\((Skipped|Disabled)\)(?<=\d - .{1,200})/,
       namesTests: /^(?:-R|--tests-regex)/,
     },

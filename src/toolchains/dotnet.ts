@@ -25,6 +25,7 @@ export const dotnet: Toolchain = {
   testSummaries: [
     {
       of: 'dotnet test',
+      ran: /(?:Passed|succeeded): +(\d+)/,
       // Microsoft.Testing.Platform has a line for each number, and so has a verbose VSTest.
       counts: [
         /(?:Passed|succeeded): +\d+, [sS]kipped: +(\d+)/,

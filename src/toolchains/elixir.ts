@@ -26,6 +26,7 @@ export const elixir: Toolchain = {
   testSummaries: [
     {
       of: 'mix test',
+      ran: /\b(\d+) tests?, \d+ failure/,
       counts: [SUMMARY_UP_TO_1_19, SUMMARY],
       namesTests: /^--only\b|\.exs:\d/,
     },

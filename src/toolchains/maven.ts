@@ -69,6 +69,7 @@ export const maven: Toolchain = {
   testSummaries: [
     {
       of: 'mvn test, mvn verify',
+      ran: /Tests run: (\d+),.{0,60} Skipped: \d+(?:, Flakes: \d+)?$/,
       counts: /Errors: \d+, Skipped: (\d+)(?:, Flakes: \d+)?$/,
       namesTests: /^-D(?:it\.)?test=/,
     },

@@ -42,6 +42,7 @@ export const php: Toolchain = {
   testSummaries: [
     {
       of: 'phpunit, pest, php artisan test',
+      ran: /OK \((\d+) test|Tests: (\d+), Assertions/,
       counts: [PHPUNIT_SUMMARY, PEST_SUMMARY],
       namesTests: /^--filter\b/,
     },

@@ -237,6 +237,7 @@ export const python: Toolchain = {
     },
     {
       of: 'unittest',
+      ran: /Ran (\d+) tests? in \d/,
       counts: /Ran \d+ tests? in \d|(?:OK|FAILED) \((?:\w+=\d+, )*skipped=(\d+)/,
       namesTests: /^-k/,
     },

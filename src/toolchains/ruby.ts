@@ -51,11 +51,13 @@ export const ruby: Toolchain = {
   testSummaries: [
     {
       of: 'rspec',
+      ran: /\b(\d+) examples?, \d+ failure/,
       counts: / examples?, \d+ failures?(?:, (\d+) pending)?/,
       namesTests: /^(?:-[eE]$|--example)/,
     },
     {
       of: 'rake test, rails test',
+      ran: /\b(\d+) (?:runs|tests), \d+ assertions/,
       // minitest has skips, and test-unit has pendings and omissions.
       counts: / errors, (\d+) (?:skips|pendings, (\d+) omissions)/,
       namesTests: /^(?:-n$|--name\b)/,

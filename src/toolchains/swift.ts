@@ -25,6 +25,7 @@ export const swift: Toolchain = {
   testSummaries: [
     {
       of: 'swift test',
+      ran: /(?:Executed|Test run with) (\d+) test/,
       // XCTest has a number, while Swift Testing only names what it skips.
       counts: [
         /Executed \d+ tests?, with (?:(\d+) tests? skipped)?/,

@@ -16,6 +16,7 @@ export const zig: Toolchain = {
   testSummaries: [
     {
       of: 'zig test',
+      ran: /\b(\d+) tests passed/,
       counts: /(?:All |; \d+\/)\d+ tests passed(?:(?:; | \()(\d+) skipped)?|passed; (\d+) skipped/,
       namesTests: /^--test-filter\b/,
     },

@@ -145,7 +145,7 @@ it('finds tests that skip for a missing tool, and avoids the node after a second
 
 it('names a missing tool that only the makefile calls', async () => {
   const { compare, cwd } = project('', pathWith('own-linter', 'true'));
-  writeTree(cwd, { Makefile: 'check:\n\t@own-linter 2>/dev/null || touch unlinted\n' });
+  writeTree(cwd, { Makefile: 'check:\n\t@own-linter 2>/dev/null || echo unlinted > kept.txt\n' });
 
   expect((await compare('make check', '--yes')).tower?.causes).toContain('tower lacks own-linter');
 });
@@ -277,6 +277,15 @@ it('names a file in the home that the node lacks', async () => {
   expect(tower?.causes.join('\n')).toMatch(/missing on tower: .*\.fixture-data/);
 });
 
+it('names no withheld variable if a missing file explains the difference', async () => {
+  const program = "if (node === 'tower') fs.readFileSync('absent.txt');";
+  const { compare } = project(program, { SHOP_API_TOKEN: 'made-up-for-this-test' });
+  const { tower } = await compare('make check', '--yes');
+
+  expect(tower?.causes[0]).toContain('absent.txt');
+  expect(tower?.causes.join('\n')).not.toMatch(/SHOP_API_TOKEN|secrets send/);
+});
+
 it('names a withheld variable', async () => {
   const program = 'process.env.SHOP_API_TOKEN ? summary(2, 0) : summary(1, 1);';
   const { compare } = project(program, { SHOP_API_TOKEN: 'made-up-for-this-test' });
@@ -288,12 +297,12 @@ it('names a withheld variable', async () => {
 
 it('names the source that another version of a generator writes otherwise', async () => {
   const generator = `[ "$1" = --version ] && echo v20.1.0 && exit; OLD=1 exec '${process.execPath}' "$@"`;
-  const program = "fs.writeFileSync('made.txt', process.env.OLD ? 'old' : 'new');";
+  const program = "fs.writeFileSync('kept.txt', process.env.OLD ? 'old' : 'new');";
   const { compare } = project(program, pathWith('node', generator));
   const { code, tower } = await compare('node check.cjs', '--yes');
 
   expect(code).toBe(1);
-  expect(tower?.differences).toMatchObject([{ kind: 'source', path: 'made.txt' }]);
+  expect(tower?.differences).toMatchObject([{ kind: 'source', path: 'kept.txt' }]);
   expect(tower?.causes.join('\n')).toMatch(/tower has node \d.*, and this machine 20\.1\.0/);
 });
 
@@ -403,6 +412,60 @@ it('does not compare runs between which a source was edited', async () => {
   const { code, tower } = await comparing;
   expect(tower?.causes).toEqual(['kept.txt changed between the runs']);
   expect(code).toBe(125);
+});
+
+describe('work in the project meanwhile', () => {
+  const COMMIT = 'git -c user.name=a -c user.email=a@example.org commit -qam second';
+
+  it.each([
+    { what: 'a save', line: 'echo edited > kept.txt', run: 2 },
+    { what: 'a new file', line: 'echo new > new.txt', run: 2 },
+    { what: 'a staged edit', line: 'echo edited > kept.txt && git add kept.txt', run: 1 },
+    { what: 'a commit', line: `${COMMIT} --allow-empty`, run: 1 },
+    { what: 'a switch and back', line: 'git switch -qc other && git switch -q -', run: 2 },
+    { what: 'a commit', line: `echo edited > kept.txt && ${COMMIT}`, run: 3 },
+  ])('$what during run $run gives "not compared", and avoids no node', async ({ line, run }) => {
+    const { compare, cwd, placeOfNextRun, ran, signal } = project(`
+      if (fs.readFileSync(notes + '/ran', 'utf8').split('\\n').length > ${run}) waitFor('go');
+      summary(node === 'desk' ? 3 : 2, 0);`);
+    const comparing = compare();
+    await until('the run has begun', () => ran().length === run);
+    execFileSync('sh', ['-c', line], { cwd });
+    signal('go');
+
+    expect(await comparing).toMatchObject({ code: 125, tower: { verdict: 'not compared' } });
+    expect(await placeOfNextRun()).toBe('tower');
+  });
+});
+
+it.each(["'junit.xml'", "node + '.xml'"])(
+  'shows the untracked report %s, which does not count',
+  async (name) => {
+    const { compare, ran } = project(`fs.writeFileSync(${name}, node); summary(3, 0);`);
+    const { code, tower } = await compare();
+
+    expect(tower).toMatchObject({ verdict: 'same', causes: [expect.stringContaining('.xml')] });
+    expect({ code, ran: ran() }).toEqual({ code: 0, ran: ['tower', 'desk'] });
+  },
+);
+
+it('avoids a node that fails before it writes an untracked report', async () => {
+  const program = "if (node === 'tower') process.exit(1); fs.writeFileSync('junit.xml', '');";
+  expect((await project(program).compare()).tower?.avoided).toBe(true);
+});
+
+it('avoids a node on which unittest runs fewer tests', async () => {
+  const program = "console.log(node === 'desk' ? 'Ran 3 tests in 0.1s' : 'Ran 1 test in 0.1s');";
+  const { stdout } = await project(program).run('--', 'make check');
+  expect(stdout.toString()).toMatch(/differs: 2 fewer ran.*now avoids tower/s);
+});
+
+it('says only that the exit codes agree if outputs without counts differ', async () => {
+  const { run, placeOfNextRun } = project("console.log(Number(node === 'desk'), 'files checked');");
+  const { code, stdout } = await run('--', 'make check');
+
+  expect(stdout.toString()).toMatch(/the exit codes agree.*only on tower: 0 files checked/s);
+  expect({ code, next: await placeOfNextRun() }).toEqual({ code: 0, next: 'tower' });
 });
 
 it.each([

@@ -215,6 +215,32 @@ it('a given script that changes a source is not listed as heavy', async () => {
   expect(project.settings()).toBeNull();
 });
 
+/** Its `lint` prints another line in each run. */
+const talkative = () =>
+  shop({
+    'package.json': '{"scripts":{"lint":"node rules.js"}}',
+    'rules.js': 'console.log(process.pid);',
+    '.meshwork.toml': SAME_OS,
+  });
+
+it('`init --yes` does not list a script of which only the exit codes agree', async () => {
+  const project = talkative();
+  const { shown } = await project.init('--yes', 'npm run lint');
+
+  expect(shown).toContain('the exit codes agree');
+  expect(project.settings()).toBe(SAME_OS);
+});
+
+it('a yes at a terminal lists a script of which only the exit codes agree', async () => {
+  const { cwd, settings } = talkative();
+  const dialogue = [
+    [LIST, '\r'],
+    ['all the same?', 'y\r'],
+  ] as const;
+  await atTerminal(mesh.node('desk'), ['init', 'npm run lint'], dialogue, { cwd });
+  expect(settings()).toContain('heavy = ["npm run lint"]');
+});
+
 const answered = sharedRun(async () => {
   const project = shop({
     '.gitignore': '.env\n*.key\n',

@@ -16,6 +16,7 @@ const HEADER = headerOf(['NODE', 'EXIT', 'TESTS', 'CHANGED', 'TIME', ''], []);
 const VERDICTS: Readonly<Record<ComparedRun['verdict'], Cell>> = {
   local: { text: '' },
   same: { text: 'the same', colour: 'green' },
+  'exit codes agree': { text: 'the exit codes agree', colour: 'yellow' },
   differs: { text: 'differs', colour: 'red' },
   flaky: { text: 'differed once, and agreed in a second run', colour: 'yellow' },
   'not compared': { text: 'not compared', colour: 'yellow' },

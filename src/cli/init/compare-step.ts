@@ -61,7 +61,9 @@ function consentFor(session: Session, choice: Choice, { sendsSecrets }: CompareT
 /** The ids of the nodes on which it has passed as it has here. */
 export function passedAlikeOn({ runs: [local, ...others] }: Comparison): string[] {
   if (local?.return_code !== 0) return [];
-  return others.filter(({ verdict }) => verdict === 'same').map(({ node_id: id }) => id);
+  return others
+    .filter(({ verdict }) => verdict === 'same' || verdict === 'exit codes agree')
+    .map(({ node_id: id }) => id);
 }
 
 export const differedOn = ({ runs }: Comparison): string[] =>
@@ -90,6 +92,13 @@ async function listIfAgreed(
       session,
       `It is not listed under [classes] heavy, since it has changed ${namesOf(changed)}.`,
     );
+
+  // Equal exit codes don't show that a script has done its work there.
+  if (comparison.runs.some(({ verdict }) => verdict === 'exit codes agree')) {
+    const question = 'Only the exit codes agree. List it under [classes] heavy all the same?';
+    if (session.mode !== 'ask' || !(await confirms(session, question)))
+      return say(session, 'It is not listed under [classes] heavy without a yes at a terminal.');
+  }
 
   const listing = await listingOf(session.root, ...staying);
   if (listing === null) say(session, 'It is not listed under [classes] heavy, since that is full.');

@@ -12,13 +12,16 @@ export interface ComparedRun {
   /** The sources that it has changed. Only the changes of the local run reach the project. */
   readonly changed: readonly string[];
   readonly duration_ms: number;
-  /** `flaky`: it differed, and then agreed in a second run. */
-  readonly verdict: 'local' | 'same' | 'differs' | 'flaky' | 'not compared';
+  /**
+   * `exit codes agree`: nothing differs but its output, which has no counts of tests.
+   * `flaky`: it differed, and then agreed in a second run.
+   */
+  readonly verdict: 'local' | 'same' | 'exit codes agree' | 'differs' | 'flaky' | 'not compared';
   /** In each, `first` is of the local run and `second` of this one. */
   readonly differences: readonly Difference[];
   /** What is known to differ on that node, or why the run was not compared. */
   readonly causes: readonly string[];
-  /** If it differs: the first lines that only one of the two outputs has. */
+  /** If it was found to differ, if only in its output: the first lines that only one of the two outputs has. */
   readonly output?: { readonly here: readonly string[]; readonly there: readonly string[] };
   /** Automatic routing avoids the node for this command from now on. */
   readonly avoided?: true;

@@ -82,6 +82,14 @@ export function skippedTestsIn(
   return all.length === 0 ? null : sumOf(all, (count) => count);
 }
 
+/** Null unless a runner with a pattern for `ran` has printed its summary. */
+export function ranTestsIn(output: string): number | null {
+  const found = SUMMARIES.flatMap(({ ran }) =>
+    ran === undefined ? [] : [...output.matchAll(new RegExp(ran, 'gm'))],
+  );
+  return found.length === 0 ? null : sumOf(found, ([, ...groups]) => sumOf(groups, countIn));
+}
+
 function countIn(group: string | undefined): number {
   if (group === undefined) return 0;
   return /^\d{1,9}$/.test(group) ? Number(group) : 1;

@@ -7,7 +7,7 @@ export interface Run {
   readonly sources: ReadonlyMap<string, string>;
 }
 
-const COUNTS = ['passed', 'failed', 'skipped'] as const;
+const COUNTS = ['ran', 'passed', 'failed', 'skipped'] as const;
 
 interface Both<T> {
   readonly first: T | null;

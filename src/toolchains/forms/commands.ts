@@ -149,6 +149,8 @@ export interface TestSummary {
    * a package before each line, so `^` is of no use.
    */
   readonly counts: RegExp | readonly RegExp[];
+  /** If the summary does not say "3 passed": its group has the number of tests that have run. */
+  readonly ran?: RegExp;
   /** Matches once for each skipped test or suite, if the summary omits some. The larger count holds. */
   readonly listsSkipped?: RegExp;
   /** At a terminal it prints its summary again and again while it runs. */
