@@ -57,7 +57,7 @@ export const ruby: Toolchain = {
     },
     {
       of: 'rake test, rails test',
-      ran: /\b(\d+) (?:runs|tests), \d+ assertions/,
+      ran: /\b(\d+) (?:runs|tests), \d+ assertions,/,
       // minitest has skips, and test-unit has pendings and omissions.
       counts: / errors, (\d+) (?:skips|pendings, (\d+) omissions)/,
       namesTests: /^(?:-n$|--name\b)/,
