@@ -279,11 +279,11 @@ it('names a file in the home that the node lacks', async () => {
 
 it('names no withheld variable if a missing file explains the difference', async () => {
   const program = "if (node === 'tower') fs.readFileSync('absent.txt');";
-  const { compare } = project(program, { SHOP_API_TOKEN: 'made-up-for-this-test' });
+  const { compare } = project(program, { MAIL_API_TOKEN: 'made-up-for-this-test' });
   const { tower } = await compare('make check', '--yes');
 
   expect(tower?.causes[0]).toContain('absent.txt');
-  expect(tower?.causes.join('\n')).not.toMatch(/SHOP_API_TOKEN|secrets send/);
+  expect(tower?.causes.join('\n')).not.toMatch(/MAIL_API_TOKEN|secrets send/);
 });
 
 it('names a withheld variable', async () => {

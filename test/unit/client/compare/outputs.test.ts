@@ -42,7 +42,7 @@ it.each([
   { here: '1 files checked', there: '0 files checked', only: '1 files checked' },
   { here: '3/4 suites', there: '3/3 suites', only: '3/4 suites' },
   { here: 'ok\nok', there: 'ok', only: 'ok' },
-])('$here is other output than $there', ({ here, there, only }) => {
+])('other output has the line $only', ({ here, there, only }) => {
   expect(linesOnlyIn(here, there)).toEqual([only]);
 });
 
