@@ -14,6 +14,7 @@ import { ALL_TESTS, type KnownCheck, onlyShapesOutput } from '../rules/known-che
 import { type Invocation, isCalledByPath, type Step } from '../rules/shell/command-walk.ts';
 import { scriptCallOf } from '../rules/shell/package-scripts.ts';
 import { flowOfLine } from '../rules/shell/shell-flow.ts';
+import { UNKNOWN_DIRECTORY } from '../rules/shell/shell-scope.ts';
 import { optionsKeptBy, type WayToCall, wayToCall } from '../rules/shell/way-to-call.ts';
 import { runnerWordsOf } from '../rules/test-selection.ts';
 import { testRunOf } from '../rules/test-summaries.ts';
@@ -29,8 +30,7 @@ const CHECKS_MAX = 64;
 /** More paths count as unknown ones. */
 const PATHS_MAX = 64;
 /** With any other option, make may skip a recipe or put up with its failure. */
-const PLAIN_OPTION =
-  /^(?:-[CfsBk]|-j\d*|--(?:silent|quiet|no-print-directory|keep-going|jobs\S*))$/;
+const PLAIN_OPTION = /^(?:-[CfsBk]|-j.*|--(?:silent|quiet|no-print-directory|keep-going|jobs\S*))$/;
 /** A makefile that reaches more targets is a build, and not worth a look at each of its files. */
 const TARGETS_MAX = 256;
 const FILTER_OPTION = /^(?:-[Fw]|--filter(?:-prod)?|--workspace)(?:=|$)/;
@@ -105,6 +105,12 @@ function hasPlainOptions({ program, words }: ToolCall): boolean {
 const callsPackageScripts = ({ program, invocation }: ToolCall): boolean =>
   scriptCallOf(program, invocation.args) !== null;
 
+/** Nobody knows what a shell script makes of the words that it does not hand on. */
+const keepsItsWords = ({ course, words }: ToolCall, inner: readonly ToolCall[]): boolean =>
+  course !== undefined &&
+  words.length > 0 &&
+  !inner.some((one) => one.words.some((word) => ALL_PARAMETERS.test(word)));
+
 function isToldByItsCommands(
   call: ToolCall,
   work: readonly ToolCall[],
@@ -113,6 +119,7 @@ function isToldByItsCommands(
   const isPlain = call.heededFlow === undefined ? callsPackageScripts(call) : hasPlainOptions(call);
   if (!isPlain || call.isReadWhole !== true || kindOf(call, lists) !== 'unknown') return false;
   const inner = work.filter(({ caller }) => caller === call);
+  if (keepsItsWords(call, inner)) return false;
   return inner.length > 0 && inner.every((one) => isOfRecipe(one) && !isStandIn(one.name));
 }
 
@@ -136,6 +143,7 @@ async function checkOf(call: ToolCall, start: string, line: ExpandedLine): Promi
   const isComputed =
     plainArgs.length < args.length ||
     call.invocation.pathsFromInput !== null ||
+    chain.some(({ invocation }) => invocation.directory?.includes(UNKNOWN_DIRECTORY)) ||
     (words?.paths.length ?? 0) > PATHS_MAX;
   const plain = words && (isComputed ? { ...words, paths: [] } : words);
   const selected = plain && (await selectedIn(call.program, plain, folder, line.reader));

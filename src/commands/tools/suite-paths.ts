@@ -10,7 +10,7 @@ import { ALL_TESTS, type TestPath, WHOLE_PACKAGE } from '../rules/known-check.ts
 import { fileOf, type RunnerWords } from '../rules/test-selection.ts';
 import { nearestWith } from './project-files.ts';
 
-/** `./...` leaves out `vendor`, `testdata`, and folders that begin with a dot or an underscore. */
+/** `./...` leaves out other modules, `vendor`, `testdata`, and folders that begin with a dot or an underscore. */
 const IN_GO_SUITE = /^(?:(?![._]|vendor\b|testdata\b)[\w.-]+(?:\/|$))*$/;
 /** `cargo test` runs no tests of examples and benchmarks. */
 const TESTED_TARGET = /^--(?:lib|doc|bins?|tests?)\b/;
@@ -53,7 +53,7 @@ const SELECTORS: Readonly<Record<string, Selector>> = {
   node: selectedByNode,
   // jest looks upwards for its package, and vitest stays where it is.
   jest: async (words, folder, reader) =>
-    selectedByFilters(words, (await nearestWith('package.json', folder, reader)) ?? folder, reader),
+    selectedByFilters(words, await topOfSuite(words, folder, reader), reader),
   vitest: selectedByFilters,
 };
 
@@ -84,15 +84,29 @@ async function selectedByGo(
   reader: SmallFileReader,
 ): Promise<Selected> {
   const top = (await nearestWith('go.mod', folder, reader)) ?? folder;
-  const pathOf = (word: string): TestPath => {
+  const pathOf = async (word: string): Promise<TestPath> => {
     if (!/^\.\.?(?:\/|$)/.test(word) || word.endsWith('.go')) return unplaced(`${folder} ${word}`);
     const named = relative(top, resolve(folder, word.replace(/\/\.\.\.$/, '')));
     // A folder stands for all packages in it, so one package needs a scope of its own.
     const own = word.endsWith('/...') ? named : `${named}/.`;
     const scopes = scopesDownTo(named);
-    return { own, within: IN_GO_SUITE.test(named) ? scopes : [], place: [...scopes, own] };
+    const module = (await nearestWith('go.mod', join(top, named), reader)) ?? top;
+    const isInSuite = module === top && IN_GO_SUITE.test(named);
+    return { own, within: isInSuite ? scopes : [], place: [...scopes, own] };
   };
-  return { top, paths: (paths.length === 0 ? ['.'] : paths).map(pathOf) };
+  return { top, paths: await Promise.all((paths.length === 0 ? ['.'] : paths).map(pathOf)) };
+}
+
+/** A folder with settings of its own has a suite of its own, which that of its package may leave out. */
+async function topOfSuite(
+  { syntax }: RunnerWords,
+  folder: string,
+  reader: SmallFileReader,
+): Promise<string> {
+  const top = (await nearestWith('package.json', folder, reader)) ?? folder;
+  for (const at of itemsBefore(withParents(folder), (one) => one === top))
+    if ((await reader.names(at)).some((name) => syntax.settingsFile?.test(name))) return at;
+  return top;
 }
 
 /**
@@ -100,11 +114,12 @@ async function selectedByGo(
  * does `src/a|b`, which jest reads as a regular expression.
  */
 async function selectedByFilters(
-  { paths }: RunnerWords,
+  words: RunnerWords,
   folder: string,
   reader: SmallFileReader,
 ): Promise<Selected> {
-  const top = (await nearestWith('package.json', folder, reader)) ?? folder;
+  const { paths } = words;
+  const top = await topOfSuite(words, folder, reader);
   const pathOf = async (word: string): Promise<TestPath> => {
     if (word.includes('|')) return { ...unplaced(word), within: [WHOLE_PACKAGE] };
     const filter = word.replace(/^--\w+[= ]/, '');

@@ -110,6 +110,8 @@ export interface TestSyntax {
   readonly operands: 'paths' | 'names';
   /** An option such as `--selectProjects` takes all the operands that follow it. */
   readonly hasListOptions?: true;
+  /** Matches the name of a file with which a folder within a package has a suite of its own. */
+  readonly settingsFile?: RegExp;
   /** The runner makes this assignment by itself. */
   readonly defaultVariable?: string;
 }

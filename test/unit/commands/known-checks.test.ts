@@ -198,6 +198,8 @@ it.each([
   ['go test ./internal/a', 'go test ./internal/'],
   ['go test ./internal/testdata/a', 'go test ./internal/...'],
   ['cd web && npx vitest run x.test.ts', 'npm test'],
+  ['cd "$PART" && npx vitest run', 'npm test'],
+  ['npm test', 'cd "$PART" && npx vitest run'],
   ['SLOW=1 npx vitest run x.test.ts', 'npm test'],
   ['npx vitest run --browser x.test.ts', 'npm test'],
   ['npx -p vitest@1 vitest run x.test.ts', 'npm test'],
@@ -325,6 +327,9 @@ it.each([
   { makefile: 'test:\n\tpytest | tee log', isEarned: false },
   { makefile: 'test:\nifdef FULL\n\tpytest\nendif', isEarned: false },
   { makefile: 'test:\n\tpytest $(ARGS)', isEarned: false },
+  { makefile: 'test: export FAST = 1\ntest: run\nrun:\n\tpytest', isEarned: false },
+  { makefile: 'PART = .\ntest: PART = unit\ntest:\n\tpytest $(PART)', isEarned: false },
+  { makefile: 'fast: export FAST = 1\nfast: test\ntest:\n\tpytest', isEarned: true },
 ])('with $makefile and $file, `make -j2 test` earns pytest a pass: $isEarned', async (row) => {
   const files = { Makefile: `${row.makefile}\n`, [row.file ?? 'README']: '' };
   expect(await isPartOf('pytest -k adds', 'make -j2 test', files)).toBe(row.isEarned);
@@ -355,9 +360,12 @@ it('`make -i test` earns its runner no pass', async () => {
   expect(await isPartOf('pytest', 'make -i test', MAKEFILE)).toBe(false);
 });
 
-it('a pass of its runner holds for a recipe that runs nothing else', async () => {
-  expect(await isPartOf('make -s test', 'pytest', MAKEFILE)).toBe(true);
-});
+it.each(['make -s test', 'make -j$(nproc) test'])(
+  'a pass of its runner holds for `%s`, whose recipe runs nothing else',
+  async (line) => {
+    expect(await isPartOf(line, 'pytest', MAKEFILE)).toBe(true);
+  },
+);
 
 it('a pass of its runner does not hold for a recipe that builds first', async () => {
   const Makefile = 'test: lib.so\n\tpytest\nlib.so: lib.c\n\tgcc -o $@ lib.c\n';
@@ -372,6 +380,23 @@ it.each([
 ])('the script $script earns pytest a pass: $isEarned', async ({ script, isEarned }) => {
   const files = { 'test.sh': `#!/bin/sh\n${script}\n` };
   expect(await isPartOf('pytest -k adds', './test.sh', files)).toBe(isEarned);
+});
+
+it.each([
+  { script: 'if [ "$1" = slow ]; then export SLOW=1; fi\npytest', isPart: false },
+  { script: 'SUITE="$1" pytest', isPart: false },
+  { script: 'pytest "$@"', isPart: true },
+])('with $script, `./test.sh slow` is a part of `./test.sh`: $isPart', async (row) => {
+  const files = { 'test.sh': `#!/bin/sh\n${row.script}\n` };
+  expect(await isPartOf('./test.sh slow', './test.sh', files)).toBe(row.isPart);
+});
+
+it.each([
+  { file: 'e2e/vitest.config.ts', line: 'cd e2e && npx vitest run', whole: 'npm test' },
+  { file: 'e2e/jest.config.js', line: 'cd e2e && npx jest', whole: 'npx jest' },
+  { file: 'e2e/go.mod', line: 'go test ./e2e/api', whole: 'go test ./...' },
+])('with $file, `$line` is no part of `$whole`', async ({ file, line, whole }) => {
+  expect(await isPartOf(line, whole, { [file]: '' })).toBe(false);
 });
 
 it('a script that a shell only parses earns no pass', async () => {

@@ -1,6 +1,7 @@
 // Arranges the rules that make's goals need as a flow. A conditional is a choice, and so are the
 // values that conditionals may give a variable.
 import { choiceOf, type Flow, inOwnShell, mustReach, sequenceOf, UNKNOWN_FLOW } from '../flow.ts';
+import { setsVariable } from './make-reach.ts';
 import {
   assignedText,
   LINE_CHARS_MAX,
@@ -86,6 +87,8 @@ export function flowOfMakefile(
   for (const [target, parts] of partsByTarget) {
     if (targetsLeft === 0) break;
     const own = rulesOf(target);
+    // The recipes are read without a target's own variables, so they may run something else.
+    if (exists !== undefined && own.some(({ item }) => setsVariable(item))) return UNKNOWN_FLOW;
     const fitting = own.some(hasRecipe) ? [] : patterns.filter((one) => fitsPattern(one, target));
     const all = [...own, ...fitting.flatMap(rulesOf)];
     if (all.length > 0) targetsLeft -= 1;

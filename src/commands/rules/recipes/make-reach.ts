@@ -72,7 +72,7 @@ const hasRecipe = ({ lines }: Rule): boolean => lines.some(({ place }) => place 
 const headTextOf = ({ written }: Rule): string => `${written.targets}:${written.prerequisites}`;
 
 /** `test: FLAGS = -v` only looks like a rule. */
-const setsVariable = (rule: Rule): boolean => splitOutside(headTextOf(rule), '=').length > 1;
+export const setsVariable = (rule: Rule): boolean => splitOutside(headTextOf(rule), '=').length > 1;
 
 /** `.c.o` is the old spelling of `%.o: %.c`, and `.c` of `%: %.c`. `.DEFAULT` fits any name, too. */
 const SUFFIX_RULE = /^(\.\w+)(\.\w+)?$/;
