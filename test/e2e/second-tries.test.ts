@@ -1348,7 +1348,7 @@ describe('`stats` and `jobs`', () => {
 
   it('`stats` names what kept commands here', async () => {
     const { causes } = (await desk.json(['stats'], (await day()).options)) as StatsReport;
-    expect(causes.map(({ code }) => code)).toEqual(['second_try']);
+    expect(causes.map(({ code }) => code).toSorted()).toEqual(['asked', 'second_try']);
   });
 
   it('`stats` says which period it covers, and what it does not count', async () => {
