@@ -288,7 +288,8 @@ it('names no withheld variable if a missing file explains the difference', async
 
 it('names a withheld variable', async () => {
   const program = 'process.env.SHOP_API_TOKEN ? summary(2, 0) : summary(1, 1);';
-  const { compare } = project(program, { SHOP_API_TOKEN: 'made-up-for-this-test' });
+  const { compare, options } = project(program, { SHOP_API_TOKEN: 'made-up-for-this-test' });
+  await desk.must(['secrets', 'skip', 'SHOP_API_TOKEN'], options);
   const { code, tower } = await compare('make check', '--yes');
 
   expect(code).toBe(1);
