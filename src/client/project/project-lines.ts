@@ -26,6 +26,8 @@ const UPLOADER = /^(?:codecov|coveralls)\b/;
 const MEASURES = /\b(?:bench|benchmarks?|perf|profile)\b/i;
 const FORMATS = /\b(?:\w*fmt|format|fix|black|isort)\b/i;
 const ONLY_CHECKS = /\b(?:check|diff|dry-run|verify|list-different)\b/i;
+const REWRITING_OPTION =
+  /^(?:--write|--fix(?:=true)?|--in-place|--update|--updateSnapshot|--autocorrect)$/;
 
 /** What automatic routing makes of a line before it has run. */
 export type Standing =
@@ -162,6 +164,8 @@ const formats = (words: string): boolean => FORMATS.test(words) && !ONLY_CHECKS.
 
 function formatsOrMeasures(command: WorkingCommand): boolean {
   const { invocation } = command;
+  if (invocation.args.some(({ text }) => REWRITING_OPTION.test(text))) return true;
+
   // Other words may be paths or values, as in `eslint --format json`.
   const [subcommand = ''] = invocation.args.map(({ text }) => text);
   const names = [invocation.name, ...(tasksOf(invocation) ?? subcommand.match(/^\w+$/) ?? [])];

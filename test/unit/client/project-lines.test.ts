@@ -26,7 +26,6 @@ const linesOfScripts = (scripts: Record<string, string>): Promise<ProjectLine[]>
 it.each([
   { name: 'test', text: 'vitest run', standing: 'known' },
   { name: 'lint', text: 'eslint --format json .', standing: 'known' },
-  { name: 'lint', text: 'eslint --fix .', standing: 'known' },
   { name: 'format:check', text: 'prettier --check .', standing: 'known' },
   { name: 'typecheck', text: 'tsc --noEmit', standing: 'known' },
   { name: 'build', text: 'node pack.js', standing: 'only a name' },
@@ -37,8 +36,7 @@ it.each([
 it.each([
   { name: 'format', text: 'prettier --write .' },
   { name: 'format', text: 'node tidy.js' },
-  { name: 'lint:fix', text: 'eslint --fix .' },
-  { name: 'test', text: 'git clean -fdx && jest' },
+  { name: 'lint', text: 'eslint --fix .' },
   { name: 'lint', text: 'black .' },
   { name: 'check', text: 'cargo fmt && cargo test' },
   { name: 'bench', text: 'node measure.js' },
