@@ -1313,7 +1313,8 @@ describe('`stats` and `jobs`', () => {
     const workTree = `${made.cwd}-linked`;
     git('git add -A && git -c user.name=a -c user.email=a@b commit -qm start');
     git(`git worktree add -q '${workTree}'`);
-    writeTree(workTree, { red: '' });
+    // With the recipe of `make check`, it would be a check that tower has passed.
+    writeTree(workTree, { red: '', Makefile: 'lint:\n\t@node check.cjs --lint\n' });
 
     await made.run();
     await made.run();
