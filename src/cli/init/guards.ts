@@ -1,10 +1,12 @@
 // `init` finds lines by their names, and a name does not say that a line is harmless. So two guards
 // stand before the run here of a line that the user has not named: its recipe, and its run on the nodes.
-import { lstatSync, rmSync, type Stats } from 'node:fs';
-import { join } from 'node:path';
+import { lstatSync, readdirSync, rmSync, type Stats } from 'node:fs';
+import { dirname, join } from 'node:path';
 import type { ComparedRun } from '../../client/compare/comparison.ts';
 import { lossesBy } from '../../client/recipe-losses.ts';
 import { ifThere, MISSING } from '../../platform/files/if-there.ts';
+import { withParents } from '../../platform/files/with-parents.ts';
+import { removeEmptyFolders } from '../../settings/made-folders.ts';
 import { MeshError, namesOf } from '../../util/index.ts';
 import { say, type Session, specOf } from './session.ts';
 
@@ -18,10 +20,14 @@ export async function whyRecipeMayHarm(session: Session, line: string): Promise<
 /** Lets a line run here only if it has changed no file of the user on a node, and tidies up after it. */
 export class FileGuard {
   readonly #session: Session;
-  /** The unignored files that a node has made, and that the run here is about to make. */
-  #expected: readonly string[] = [];
+  /** The unignored files that a node has made, and that the run here is about to make. Null outside of such a run. */
+  #expected: readonly string[] | null = null;
   /** Those that it has made, with their times. */
   readonly #made = new Map<string, number>();
+  /** The folders that a node has made anew. A tool may give their files other names here, as Cargo does. */
+  readonly #newFolders = new Set<string>();
+  /** What somebody else has put into those. */
+  #ofOthers: ReadonlySet<string> = new Set();
 
   constructor(session: Session) {
     this.#session = session;
@@ -42,20 +48,32 @@ export class FileGuard {
       throw new MeshError('refused', why);
     }
     this.#expected = ofNodes.flatMap(({ changed }) => changed);
+
+    for (const path of this.#expected) {
+      const top = withParents(dirname(path)).findLast((one) => this.#statOf(one) === null);
+      if (top !== undefined) this.#newFolders.add(top);
+    }
+    this.#ofOthers = new Set(this.#inNewFolders().filter((path) => !this.#isAsMade(path)));
   }
 
   afterLocalRun(): void {
-    for (const path of this.#expected) {
+    if (this.#expected === null) return;
+    const inNewFolders = this.#inNewFolders().filter((path) => !this.#ofOthers.has(path));
+    for (const path of [...this.#expected, ...inNewFolders]) {
       const found = this.#statOf(path);
       if (found?.isDirectory() === false) this.#made.set(path, found.mtimeMs);
     }
-    this.#expected = [];
+    this.#expected = null;
   }
 
   /** Comes after the last line, since a check may need what a build has made. */
   removeMadeFiles(): void {
     const paths = [...this.#made.keys()].filter((path) => this.#isAsMade(path));
     for (const path of paths) rmSync(join(this.#session.root, path));
+    const folders = [...this.#newFolders, ...this.#inNewFolders()].filter((path) =>
+      this.#isFolder(path),
+    );
+    removeEmptyFolders(folders.map((path) => join(this.#session.root, path)));
     if (paths.length > 0)
       say(this.#session, '', `Removed what the runs have made anew: ${namesOf(paths)}.`);
   }
@@ -63,6 +81,24 @@ export class FileGuard {
   /** A file that somebody has saved since is theirs. */
   #isAsMade(path: string): boolean {
     return this.#made.has(path) && this.#made.get(path) === this.#statOf(path)?.mtimeMs;
+  }
+
+  #inNewFolders(): string[] {
+    return [...this.#newFolders]
+      .filter((folder) => this.#isFolder(folder))
+      .flatMap((folder) => this.#pathsBelow(folder));
+  }
+
+  /** Follows no link, which may lead to the user's files. */
+  #pathsBelow(folder: string): string[] {
+    const paths = readdirSync(join(this.#session.root, folder)).map((name) => join(folder, name));
+    return paths.flatMap((path) =>
+      this.#isFolder(path) ? [path, ...this.#pathsBelow(path)] : path,
+    );
+  }
+
+  #isFolder(path: string): boolean {
+    return this.#statOf(path)?.isDirectory() === true;
   }
 
   #statOf(path: string): Stats | null {
