@@ -1,7 +1,7 @@
 // Finds what a line's recipes would remove, move or overwrite here. A run on a node can't show that
 // for a file that the node was not sent.
 import { createReadStream, globSync, lstatSync } from 'node:fs';
-import { basename, relative } from 'node:path';
+import { basename, relative, resolve } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import type { MachineLists } from '../commands/rules/classes/class-lists.ts';
 import { changesFiles, type NamedFile } from '../commands/rules/line-needs.ts';
@@ -22,6 +22,8 @@ import type { JobSpec } from './types.ts';
 const UNKNOWN = '…';
 const PRODUCT =
   /\.(?:[oad]|gc(?:da|no)|class|egg-info|tsbuildinfo)$|^(?:\.?cover(?:age)?(?:\.\w+)?|htmlcov|junit\.xml)$/;
+
+type Changer = Pick<ToolCall, 'folder' | 'changes'>;
 
 export interface RecipeLosses {
   /** What exists here and is no product of a build, relative to the project's root. */
@@ -47,11 +49,11 @@ export async function lossesBy(spec: JobSpec, lists: MachineLists): Promise<Reci
 async function pathsChangedBy(spec: JobSpec, lists: MachineLists): Promise<(string | null)[]> {
   const { classified, reader, variables, projectLists } = await readCommand(spec, lists, null);
   const calls = await callsOf(classified.invocations, spec.cwd, reader, variables, projectLists);
-  const ofLine: Pick<ToolCall, 'folder' | 'changes'> = {
+  const ofLine: Changer = {
     folder: spec.cwd,
     changes: classified.files,
   };
-  return [ofLine, ...calls].flatMap(({ folder, changes = [] }) =>
+  return [ofLine, ...calls, ...calls.flatMap(inAlikePackages)].flatMap(({ folder, changes = [] }) =>
     changes
       .filter((file) => file.access === 'remove' || overwrites(file, calls))
       // What the recipe of a file computes is that file, as in `cc -c $< -o $@`.
@@ -60,13 +62,26 @@ async function pathsChangedBy(spec: JobSpec, lists: MachineLists): Promise<(stri
   );
 }
 
+/** Routing reads a script that several packages share only once, but it meets other files in each. */
+function inAlikePackages({ folder, steps = [] }: ToolCall): Changer[] {
+  return steps.flatMap(({ changes, directories: [first = '', ...others] }) => {
+    const start = resolve(folder, first);
+    const inPackage = changes
+      .map((file) => ({ ...file, path: resolve(folder, file.path) }))
+      .filter(({ path }) => holdsPath(start, path))
+      .map((file) => ({ ...file, path: `./${relative(start, file.path)}` }));
+    return others.map((other) => ({ folder: resolve(folder, other), changes: inPackage }));
+  });
+}
+
 /** `mkdir` counts as writing, but leaves what exists as it is. */
 function overwrites({ access, word = '' }: NamedFile, calls: readonly ToolCall[]): boolean {
   if (access !== 'write') return false;
   const writers = calls.filter(
     ({ words, invocation }) => words.some((one) => one.endsWith(word)) && changesFiles(invocation),
   );
-  return writers.length === 0 || writers.some(({ program }) => !program.startsWith('mkdir'));
+  const isNamed = writers.some(({ words }) => words.includes(word));
+  return !isNamed || writers.some(({ program }) => !program.startsWith('mkdir'));
 }
 
 /** Other signs of a glob become `?`, which fits them, too. */

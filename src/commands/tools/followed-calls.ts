@@ -61,6 +61,7 @@ type FoundCall = Pick<
 interface Followed extends Omit<Recipes, 'lines' | 'guessed' | 'ofTasks'> {
   readonly calls: readonly FoundCall[];
   readonly changes: readonly NamedFile[];
+  readonly steps?: ToolCall['steps'];
   readonly course?: ToolCall['course'];
   readonly flowFor?: ToolCall['heededFlow'];
 }
@@ -165,6 +166,7 @@ function followedOf(walks: readonly TaskWalk[]): Followed {
     isWhole: !walks.some(({ asWalked }) => asWalked.hasSyntaxError || asWalked.hasHitLimit),
     calls: [...byLikeness.values()],
     changes: walks.flatMap((walk) => walk.changes),
+    steps: walks,
     reachedTasks: walks.map((walk) => walk.task),
   };
 }
@@ -173,6 +175,7 @@ const withFindings = (call: ToolCall, followed: Followed): ToolCall => ({
   ...call,
   isRead: followed.calls.some(({ isGuess }) => isGuess !== true),
   changes: followed.changes,
+  steps: followed.steps,
   course: followed.course,
   heededFlow: followed.flowFor,
   goalKinds: followed.goalKinds,

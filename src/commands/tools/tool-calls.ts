@@ -14,6 +14,11 @@ import { UNKNOWN_DIRECTORY } from '../rules/shell/shell-scope.ts';
 import { PLACEHOLDER } from '../rules/shell/word-paths.ts';
 import { assignmentsAmong } from '../rules/shell/word-expansion.ts';
 
+interface ChangesOfStep {
+  readonly changes: readonly NamedFile[];
+  readonly directories: readonly string[];
+}
+
 /**
  * A program that a command runs, itself or by way of a package script, a makefile or a shell
  * script.
@@ -27,6 +32,8 @@ export interface ToolCall extends SeenCall, Pick<Invocation, 'name' | 'program'>
    * What the call's makefile or shell script writes and removes. Relative paths begin at `folder`.
    */
   readonly changes?: readonly NamedFile[];
+  /** The changes of each of its tasks, in the first of the packages that have that task alike. */
+  readonly steps?: readonly ChangesOfStep[] | undefined;
   /** The absolute paths of the files that its makefile or justfile includes. */
   readonly includes?: readonly string[];
   /** The call in whose makefile or script it stands. */

@@ -63,6 +63,7 @@ it.each([
 it.each([
   { recipe: 'cp .env.testing .env', path: '.env' },
   { recipe: 'echo A=b > .env', path: '.env' },
+  { recipe: 'mkdir -p build/.env; echo A=b > .env', path: '.env' },
   { recipe: 'mv .env .env.saved', path: '.env' },
   { recipe: 'cd web && rm .env', path: 'web/.env' },
   { recipe: 'rm -rf data', path: 'data' },
@@ -96,4 +97,18 @@ it('a package script loses what its `pre` script removes in its own folder', asy
   const scripts = { pretest: 'rimraf dist .env', test: 'jest' };
   const files = { 'web/package.json': JSON.stringify({ scripts }) };
   expect((await lossesIn('cd web && npm run test', files)).paths).toEqual(['web/.env']);
+});
+
+it.each([
+  { script: 'rm -f .env && jest', paths: ['web/.env'] },
+  { script: 'echo A=b > .env && jest', paths: ['web/.env'] },
+  { script: 'rm -rf dist && jest', paths: [] },
+])('packages that share the script `$script` lose $paths', async ({ script, paths }) => {
+  const ofPackage = (name: string): string => JSON.stringify({ name, scripts: { test: script } });
+  const files = {
+    'package.json': JSON.stringify({ workspaces: ['api', 'web'] }),
+    'api/package.json': ofPackage('api'),
+    'web/package.json': ofPackage('web'),
+  };
+  expect((await lossesIn('npm test --workspaces', files)).paths).toEqual(paths);
 });
