@@ -25,20 +25,19 @@ export async function compareChoice(
   const isForAnyOs = choice.isCheck && terms.otherPlatforms.length > 0;
   const spec = specOf(session, choice.line, isForAnyOs ? { os: 'any', arch: 'any' } : {});
   try {
+    // The guard looks before any question, since what the user saves meanwhile is theirs.
     const comparison = await compareOnNodes(session.api, spec, {
       consent: consentFor(session, choice, terms),
       ...(!choice.isGiven && { beforeLocalRun: (runs) => terms.guard.beforeLocalRun(runs) }),
       onProgress: ({ text }) => say(session, `  ${text}`),
       signal: session.signal,
-    });
+    }).finally(() => terms.guard.afterLocalRun());
     show(session, comparisonView(comparison));
     if (isUnproven(choice)) await listIfAgreed(session, choice, comparison, terms);
     return comparison;
   } catch (error) {
     if (!(error instanceof MeshError && error.code === 'refused')) throw error;
     return error.message;
-  } finally {
-    terms.guard.afterLocalRun();
   }
 }
 
