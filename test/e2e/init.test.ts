@@ -166,6 +166,12 @@ it('`init` says that such a line was not tried, and names the file', async () =>
   );
 });
 
+it('a second `init` does not run such a line here either', async () => {
+  const { project } = await fixing();
+  await project.init('--yes');
+  expect(textOf(project.cwd, 'draft.js')).toBe('mine');
+});
+
 it('such a line runs here once the user names it', async () => {
   const { project } = await fixing();
   await project.init('--yes', 'npm run test');
@@ -183,7 +189,7 @@ it('a found line whose recipe would lose ignored files runs nowhere', async () =
   });
   const { shown } = await init('--yes');
   expect(shown).toMatch(
-    /Comparing `make ci`.*\n +Not tried here: it would remove or overwrite .env, data\./,
+    /Comparing `make ci`.*\n +Not tried here: it may remove or overwrite .env, data\./,
   );
 });
 

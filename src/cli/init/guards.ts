@@ -13,7 +13,7 @@ import { say, type Session, specOf } from './session.ts';
 /** Why the line's recipe forbids trying it, as a clause; null if it does not. */
 export async function whyRecipeMayHarm(session: Session, line: string): Promise<string | null> {
   const { paths, hasUnknownPath } = await lossesBy(specOf(session, line), session.machineLists);
-  if (paths.length > 0) return `it would remove or overwrite ${namesOf(paths)}`;
+  if (paths.length > 0) return `it may remove or overwrite ${namesOf(paths)}`;
   return hasUnknownPath ? 'it changes a path that is known only when it runs' : null;
 }
 
