@@ -3,10 +3,10 @@
 import { lstatSync, readdirSync, rmSync, type Stats } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { ComparedRun } from '../../client/compare/comparison.ts';
+import { removeEmptyFolders } from '../../client/project/this-project.ts';
 import { lossesBy } from '../../client/recipe-losses.ts';
 import { ifThere, MISSING } from '../../platform/files/if-there.ts';
 import { withParents } from '../../platform/files/with-parents.ts';
-import { removeEmptyFolders } from '../../settings/made-folders.ts';
 import { MeshError, namesOf } from '../../util/index.ts';
 import { say, type Session, specOf } from './session.ts';
 

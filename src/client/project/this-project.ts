@@ -18,6 +18,7 @@ import type { Home } from '../daemon-control.ts';
 
 // The CLI may not import src/settings, so it gets these from here.
 export { recordInit, untickedIn } from '../../settings/init-record.ts';
+export { removeEmptyFolders } from '../../settings/made-folders.ts';
 
 export interface ThisProject {
   readonly home: Home;
