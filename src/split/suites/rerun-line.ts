@@ -1,7 +1,7 @@
 // Writes the shell line by which a user repeats a caught call, or one of its tests, from the
 // command's own folder.
 import { relative } from 'node:path';
-import { looksSecret } from '../../commands/rules/environment/variable-tables.ts';
+import { isSecretVariable } from '../../commands/rules/environment/secret-values.ts';
 import { quoteWord } from '../../util/index.ts';
 import { type SessionOrders, variableDigest } from '../session.ts';
 import { shellWords } from '../shell-lines.ts';
@@ -27,7 +27,7 @@ export function lineMakerOf(
   const assignments = Object.entries(call.env).flatMap(([name, value]) => {
     if (value === undefined || digestsAtStart.has(variableDigest(name, value))) return [];
     const isWanted =
-      VARIABLE_NAME.test(name) && !SET_BY_TOOLS.test(name) && !looksSecret(name, value);
+      VARIABLE_NAME.test(name) && !SET_BY_TOOLS.test(name) && !isSecretVariable(name, value);
     return isWanted ? [`${name}=${quoteWord(value)} `] : [];
   });
 

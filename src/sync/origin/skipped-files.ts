@@ -12,7 +12,11 @@ import {
   type Variables,
 } from '../../util/index.ts';
 import { DOTENV_LINE, variablesSetBy } from '../../commands/rules/environment/dotenv.ts';
-import { isOpenLocalUrl, mayBeSecret } from '../../commands/rules/environment/secret-values.ts';
+import {
+  isOpenLocalUrl,
+  isSecretVariable,
+  mayBeSecret,
+} from '../../commands/rules/environment/secret-values.ts';
 import { isReadByBundlers } from '../../commands/rules/environment/variable-tables.ts';
 import type { ReasonToStay } from '../../commands/rules/reasons-to-stay.ts';
 import {
@@ -87,8 +91,10 @@ export async function variablesOfSkippedFiles(
     const texts = await Promise.all(files.map((path) => reader.text(path, DOTENV_BYTES_MAX)));
     const set = new Set(texts.flatMap((text) => variablesSetBy(text ?? '')));
 
-    for (const [name, value] of Object.entries(env)) {
-      if (!set.has(name) || !mayBeSecret(name, value) || isOpenLocalUrl(value)) continue;
+    for (const [name, value] of Object.entries(env).filter(([one]) => set.has(one))) {
+      // Even a short secret, or one for a bundle, counts. Else a standing `send` would send it.
+      if (isSecretVariable(name, value)) secrets.add(name);
+      if (!mayBeSecret(name, value) || isOpenLocalUrl(value)) continue;
       if (!(await isPathIn(project.root, value, reader))) secrets.add(name);
     }
   }

@@ -12,3 +12,10 @@ it('the line that runs a test again has only those variables that the script has
   const lineOf = lineMakerOf({ program: ['mocha'], args: [], cwd: '/shop', env }, orders);
   expect(lineOf(['npx', 'mocha'])).toBe('TZ=UTC npx mocha');
 });
+
+it('the line that runs a test again has no variable with a password in its value', () => {
+  const env = { DATABASE_URL: 'postgres://ada:hush@db/app' };
+  const orders = { variableDigests: [], spec: { cwd: '/shop' } } as unknown as SessionOrders;
+  const lineOf = lineMakerOf({ program: ['mocha'], args: [], cwd: '/shop', env }, orders);
+  expect(lineOf(['npx', 'mocha'])).toBe('npx mocha');
+});

@@ -1,7 +1,12 @@
 // Tells from its value whether a variable may be a secret, although it is not named like one.
 import { secretIn } from '../secrets/secret-contents.ts';
 import { isLocalhost } from './local-ports.ts';
-import { hasKnownToken, isNamedLikeSecret, isReadByBundlers } from './variable-tables.ts';
+import {
+  hasKnownToken,
+  isNamedLikeSecret,
+  isReadByBundlers,
+  looksSecret,
+} from './variable-tables.ts';
 
 /** A shorter value is a switch, a port or a plain word. */
 const SECRET_CHARS_MIN = 8;
@@ -74,12 +79,16 @@ export function holdsSecret(name: string, value: string): boolean {
   return hasKey || hasUrlWithPassword(value) || isWebhook(name, value) || hasRandomRun(name, text);
 }
 
+/** Whether a variable is a secret by its name or by its value. */
+export const isSecretVariable = (name: string, value: string): boolean =>
+  looksSecret(name, value) || holdsSecret(name, value);
+
 /** An address of mail or a package's version has the same form as a login. */
-const USER_AND_PASSWORD = String.raw`(?<![^\s"'=,;])(?!mailto:|npm:)([\w.-]{1,64}):([^\s/:]{1,256})@`;
+const USER_AND_PASSWORD = String.raw`(?<![^\s"'=,;])(?!mailto:|npm:)([\w.@-]{1,64}):([^\s/:]{1,256})@`;
 const NO_VERSION = String.raw`(?!sha\d+:|\d+(?:\.\d+){0,2}(?![\d.]))`;
 /** Matches the user, the password and the host of `ada:…@db` and of Go's `ada:…@tcp(db)/app`. */
 const LOGIN_WITHOUT_SCHEME = new RegExp(
-  String.raw`${USER_AND_PASSWORD}${NO_VERSION}(?:tcp\()?(\[[\w:]*\]|[\w.-]+)`,
+  String.raw`${USER_AND_PASSWORD}${NO_VERSION}(?:(?:tcp)?\()?(\[[\w:]*\]|[\w.-]+)`,
   'g',
 );
 
@@ -100,7 +109,7 @@ const withoutAddresses = (value: string): string =>
 /** As in `name=…`, `name: …`, `"name":"…"` and `--name …`. A bare colon is part of an address. */
 const ASSIGNMENT = String.raw`(?:\\?["'] ?:|: | ?=|(?<=--[\w-]{1,40}) (?!-))[ \\"']{0,8}`;
 /** A switch, a level of logging, a colour as in LS_COLORS, a path or a placeholder. */
-const NO_SECRET = String.raw`(?:true|false|yes|no|on|off|none|null|debug|info|trace|\d{1,3})(?![^\s"',;&}])|[~.]*/|\$[{(\w]|\{[{"]`;
+const NO_SECRET = String.raw`(?:true|false|yes|no|on|off|none|null|trace|debug|info|warn|error|\d{1,3})(?![^\s"',;&}])|[~.]*/|\$[{(\w]|\{[{"]`;
 
 /** Matches a setting whose name ends in one of the given ways, and captures its value. */
 const settingNamed = (endings: string, flags = 'i'): RegExp =>

@@ -1,11 +1,8 @@
 // An install on another node often fails for want of a password. This finds out which it lacked.
 import { bytesOfText, MIB, namesOf, type Variables } from '../../../util/index.ts';
 import { anyOfNames, namesFromToolchains } from '../../../toolchains/tables/collect.ts';
-import { holdsSecret } from '../../../commands/rules/environment/secret-values.ts';
-import {
-  isAgentCredential,
-  looksSecret,
-} from '../../../commands/rules/environment/variable-tables.ts';
+import { isSecretVariable } from '../../../commands/rules/environment/secret-values.ts';
+import { isAgentCredential } from '../../../commands/rules/environment/variable-tables.ts';
 import { UNREADABLE, whenThere } from '../../../platform/files/if-there.ts';
 import { userFiles } from '../../../platform/files/user-files.ts';
 import { nameOf } from '../../../protocol/sync/tree-path.ts';
@@ -87,10 +84,7 @@ function unsentSecretVariables(
 ): string[] {
   return Object.entries(own)
     .filter(([name]) => !Object.hasOwn(sent, name) && !isAgentCredential(name, own))
-    .filter(
-      ([name, value]) =>
-        looksSecret(name, value) || holdsSecret(name, value) || REGISTRY_SETTING.test(name),
-    )
+    .filter(([name, value]) => isSecretVariable(name, value) || REGISTRY_SETTING.test(name))
     .filter(([name]) => mentioned.has(name) || MANAGER_VARIABLE.test(name))
     .map(([name]) => name);
 }

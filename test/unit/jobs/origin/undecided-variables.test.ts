@@ -353,6 +353,20 @@ describe('what a node is sent', () => {
       skipped: 'MAPS_KEY=1',
       names: [],
     },
+    {
+      when: 'after a standing `send` if a skipped file sets a short one',
+      answer: 'send',
+      environment: { DB_PASSWORD: 'hush' },
+      skipped: 'DB_PASSWORD=hush',
+      names: [],
+    },
+    {
+      when: "after a standing `send` if a skipped file sets a bundler's",
+      answer: 'send',
+      environment: { VITE_MAPS_KEY: 'hush-hush', VITE_DB: 'postgres://ada:hush@db/app' },
+      skipped: 'VITE_MAPS_KEY=1\nVITE_DB=1',
+      names: [],
+    },
   ])('a node gets the secrets $names $when', async ({ names, ...setting }) => {
     expect(await projectWith({ environment, ...setting }).sent()).toMatchObject({
       names,
