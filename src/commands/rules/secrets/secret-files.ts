@@ -3,6 +3,7 @@
 import { anyOfNames, namesFromToolchains } from '../../../toolchains/tables/collect.ts';
 import { childPath, folderOf, nameOf } from '../../../protocol/sync/tree-path.ts';
 import { bytesOfText, isUtf8, KIB, wordSet, wordsIn } from '../../../util/index.ts';
+import { hasKnownToken } from '../environment/variable-tables.ts';
 import { secretIn, type SecretKind } from './secret-contents.ts';
 
 const KEY_FILE = /\.(?:key|p12|pfx|pkcs12|p8|ppk|jks|keystore|kdbx|asc\.key|ovpn|mobileprovision)$/;
@@ -34,6 +35,9 @@ const TOKEN =
   /(?:_auth(?:token)?|_password|npmauthtoken|npmauthident|\btoken|\bpassword|cleartextpassword)\s{0,40}["']?\s{0,40}[:=]\s{0,40}["']?\S|:\/\/[^\s/@:]+:[^\s/@]+@/i;
 /** `token=${NAME}` takes the value from the environment, so it holds no secret. */
 const FROM_ENVIRONMENT = /[:=]\s{0,40}["']?\$\{?[A-Za-z_][^}\s]{0,128}\}?["']?\s{0,40}$/gm;
+
+/** A file such as `keys/github.txt` holds a token, and no name for it. */
+const ONE_WORD = /^[\w-]+\s*$/;
 
 /** A larger file with a plain name holds data, and no settings. */
 export const SEARCHED_BYTES_MAX = 64 * KIB;
@@ -132,6 +136,7 @@ export function secretInFile(path: string, text: string): SecretKind | null {
   const isUnlabelledKey =
     MAYBE_KEY.test(name) && text.trim() !== '' && !text.includes('-----BEGIN ');
   if (isUnlabelledKey) return 'private key';
+  if (ONE_WORD.test(text) && hasKnownToken(text)) return 'named value';
 
   const found = secretIn(text);
   if (found !== null || !MAYBE_SECRET.has(name)) return found;

@@ -16,6 +16,7 @@ const project = (gitignore: string, files: Readonly<Record<string, string>>): Be
 test.each([
   { path: 'keys/deploy', text: KEY },
   { path: 'keys/stripe.json', text: SETTING },
+  { path: 'keys/github.txt', text: `${['ghp', 'madeUp'.repeat(6)].join('_')}\n` },
   { path: 'local/keys/stripe.json', text: SETTING },
   { path: 'local/ssh/deploy', text: KEY },
   { path: 'local/robot.json', text: JSON.stringify({ pem: KEY }) },
