@@ -1,5 +1,6 @@
 // A job may call meshwork itself. Its node does not know what is secret in it, nor who may have that,
 // so the origin says to which nodes such a call may go.
+import { isSecretVariable } from '../../commands/rules/environment/secret-values.ts';
 import { MeshError, type NodeId } from '../../util/index.ts';
 import type { ActiveJob } from './active-job.ts';
 import type { SharedState } from './shared-state.ts';
@@ -19,12 +20,14 @@ export function secretRecipientsOf(
   const ofParent = active.spec.secret_recipients;
   if (node === shared.self()) return ofParent;
 
+  // `--env` allows a secret for this job alone.
+  const hasNamedSecret = Object.entries(active.spec.env).some((one) => isSecretVariable(...one));
   const ofFiles = recipientsOfFiles(shared, active, node);
-  if (ofFiles.length + variables.length === 0) return ofParent;
+  if (!hasNamedSecret && ofFiles.length + variables.length === 0) return ofParent;
 
   const mayGetAll = (other: NodeId): boolean => {
     if (other === shared.self() || other === node) return true;
-    if (!ofFiles.every((recipients) => recipients.has(other))) return false;
+    if (hasNamedSecret || !ofFiles.every((recipients) => recipients.has(other))) return false;
     if (variables.length === 0) return true;
     const allowed = shared.environments.forNode(other, active)?.secretNames ?? [];
     return variables.every((name) => allowed.includes(name));
