@@ -46,9 +46,9 @@ export async function variablesAwaitedBy(
   const counting = canStay(command)
     ? await countingForChoice(command, roots, undecided, context)
     : await countingForMustLeave(command, roots === null ? [] : undecided, mayGoWithout);
-  if (counting.length === 0) return { variables: [], allowed: [], unanswered: [] };
+  const members = counting.length === 0 ? [] : environments.answers();
+  if (members.length === 0) return { variables: [], allowed: [], unanswered: [] };
 
-  const members = environments.answers();
   const { target } = command.spec;
   const named =
     target.kind === 'node' ? lookupNode(target.node, context.origin.candidates()) : null;

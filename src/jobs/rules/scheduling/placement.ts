@@ -203,10 +203,9 @@ function placeAutomatically(
   const ranked = toRankedCandidates(scored, self, request, context, expected, sentenceFor).map(
     (node) => (node.id === timing?.on.node.id ? { ...node, times: timing.of.node.id } : node),
   );
-  const staysFor = (code: Reason['code']): boolean => staysOnlyFor(code, choice, assessed);
-  const keptHereBy =
-    choice.keptHereBy ?? (staysFor('secrets') ? request.onlyAnswered?.reason : undefined);
-  const lockAdvice = staysFor('needs_prepare') ? request.workspace?.lockAdvice : undefined;
+  const keptHereBy = choice.keptHereBy ?? lackOfAnswer(request, choice, assessed);
+  const staysForInstall = staysOnlyFor('needs_prepare', choice, assessed);
+  const lockAdvice = staysForInstall ? request.workspace?.lockAdvice : undefined;
   const upgradeAdvice = upgradeAdviceFor(choice, assessed);
   const ordered = ranked.map((node) => ({
     ...node,
@@ -223,6 +222,16 @@ function placeAutomatically(
     expected,
     missingCopies: ordered.filter(({ id }) => missingCopies.some(({ node }) => node.id === id)),
   };
+}
+
+/** A node that has its answer may be left out for other secrets, for which no answer is missing. */
+function lackOfAnswer(
+  { onlyAnswered }: PlacementRequest,
+  choice: Choice,
+  assessed: readonly Assessment[],
+): PlacementRequest['reasonToStay'] {
+  const unanswered = assessed.filter(({ node }) => onlyAnswered?.nodes.includes(node.id) === false);
+  return staysOnlyFor('secrets', choice, unanswered) ? onlyAnswered?.reason : undefined;
 }
 
 /** Whether the job can't leave, although some node has only reasons of this code against it. */

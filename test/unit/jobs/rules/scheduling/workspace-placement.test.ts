@@ -263,6 +263,25 @@ describe('dependencies without a lockfile', () => {
   });
 });
 
+describe('secret variables that only some nodes have an answer about', () => {
+  const reason = { kind: 'secret variable', text: 'nobody has decided' } as const;
+  const lacksFile = { refusedBy: () => ({ code: 'secrets', text: 'may not get .env' }) as const };
+
+  function reasonToStayWith(terms: ProjectFindings, answered: readonly string[]) {
+    const onlyAnswered = { nodes: answered.map(idOf), reason };
+    const placement = decide(terms, [self(), candidate('beta')], { onlyAnswered });
+    return placement.kind === 'candidates' ? placement.ordered[0]?.keptHereBy : null;
+  }
+
+  test('a command that stays for want of an answer is told so', () => {
+    expect(reasonToStayWith({}, ['gamma'])).toEqual(reason);
+  });
+
+  test('a command that stays for another secret is not asked for an answer that was given', () => {
+    expect(reasonToStayWith(lacksFile, ['beta'])).toBeUndefined();
+  });
+});
+
 describe('large ignored files', () => {
   const lackedBy = (node: NodeId) =>
     node === idOf('gamma') ? { text: 'data (9 GiB) is too large' } : null;
