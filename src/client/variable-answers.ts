@@ -1,16 +1,14 @@
 // Reads the standing answers about this machine's secret variables.
 import type { VariableAnswers } from '../protocol/control-reports.ts';
-import { cliCommand } from '../util/index.ts';
 import type { ApiClient, SecretsReport } from './types.ts';
+
+export { choiceOfAnswers } from '../commands/rules/secrets/answer-advice.ts';
 
 export const answersOf = (api: Pick<ApiClient, 'call'>): Promise<VariableAnswers> =>
   api.call('variable_answers', { decision: 'ask', nodes: [] });
 
 export const unanswered = ({ answers }: Pick<VariableAnswers, 'answers'>) =>
   answers.filter(({ decision }) => decision === null);
-
-export const choiceOfAnswers = (): string =>
-  `\`${cliCommand('secrets send --variables')}\` sends secret variables in all projects, and \`${cliCommand('secrets skip --variables')}\` lets commands run elsewhere without them`;
 
 /** A project's variables, each with the decision that holds for one node. */
 export function variablesFor(

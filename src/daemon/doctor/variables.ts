@@ -1,6 +1,7 @@
 import type { ApiClient } from '../../client/api-client.ts';
 import { answersOf, unanswered } from '../../client/variable-answers.ts';
-import { cliCommand, namesOf } from '../../util/index.ts';
+import { eitherAnswer } from '../../commands/rules/secrets/answer-advice.ts';
+import { namesOf } from '../../util/index.ts';
 import { advice, type Finding } from './check.ts';
 
 /**
@@ -12,10 +13,9 @@ export async function variablesFinding(api: Pick<ApiClient, 'call'>): Promise<Fi
   const nodes = unanswered(report).map(({ node }) => node);
   if (nodes.length === 0 || report.covered.length === 0) return null;
 
-  const to = nodes.length === report.answers.length ? '' : ' --to NODE';
   return advice(
     'variables',
     `tests and builds are not offloaded to ${namesOf(nodes)} until you say whether they get secret variables there: ${namesOf(report.covered)}`,
-    `\`${cliCommand(`secrets send --variables${to}`)}\`, or \`${cliCommand(`secrets skip --variables${to}`)}\``,
+    eitherAnswer(nodes.length === report.answers.length ? [] : nodes),
   );
 }

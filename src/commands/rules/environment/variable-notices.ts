@@ -1,6 +1,6 @@
 import { ENV_NAME } from '../../../protocol/jobs/job-spec.ts';
 import { cliCommand, namesOf } from '../../../util/index.ts';
-import { answerCommand } from '../secrets/undecided-secrets.ts';
+import { answerCommand } from '../secrets/answer-advice.ts';
 import { isProxy } from './local-ports.ts';
 import type { PassedOn } from './sent-variables.ts';
 import { choiceForSkipped } from './undecided-variables.ts';
@@ -126,7 +126,7 @@ function remedyForSecrets(
   if (unanswered === null) return `${toSend}, and \`secrets skip\` ends this notice`;
 
   const nodes = [unanswered.node];
-  return `${toSend}, and \`${answerCommand('send', nodes)}\` with all projects. \`${answerCommand('skip', nodes)}\` ends this notice`;
+  return `${toSend}, and ${answerCommand('send', nodes)} with all projects. ${answerCommand('skip', nodes)} ends this notice`;
 }
 
 const notSent = (why: string, names: readonly string[], remedy: string, shownMax?: number) =>

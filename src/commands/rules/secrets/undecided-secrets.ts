@@ -2,6 +2,7 @@
 // variables alike, with why each counts.
 import { cliCommand, namesOf, quoteWord } from '../../../util/index.ts';
 import type { ReasonToStay } from '../reasons-to-stay.ts';
+import { choiceOfAnswers, eitherAnswer } from './answer-advice.ts';
 import type { SecretKind } from './secret-contents.ts';
 import { ASK_YOUR_USER, type SecretDecision } from './secret-files.ts';
 
@@ -42,12 +43,6 @@ export function secretsCommand(decision: SecretDecision, names: readonly string[
   return cliCommand(`secrets ${decision} ${words.join(' ')}`);
 }
 
-/** @param nodes their names; none for all present members */
-export function answerCommand(answer: SecretDecision, nodes: readonly string[] = []): string {
-  const to = nodes.length === 0 ? [] : ['--to', ...nodes];
-  return cliCommand(['secrets', answer, '--variables', ...to].join(' '));
-}
-
 /** @param unanswered the names of the nodes without a standing answer; none if no node has one */
 export function stayForSecrets(
   kind: ReasonToStay['kind'],
@@ -77,14 +72,10 @@ interface WayOut {
   readonly step: string;
 }
 
-function wayByAnswer(nodes: readonly string[]): WayOut {
-  const sending = `\`${answerCommand('send', nodes)}\``;
-  const skipping = `\`${answerCommand('skip', nodes)}\``;
-  return {
-    remedy: `For all projects, ${sending} sends secret variables, and ${skipping} lets commands run elsewhere without them`,
-    step: `run ${sending} or ${skipping}`,
-  };
-}
+const wayByAnswer = (nodes: readonly string[]): WayOut => ({
+  remedy: choiceOfAnswers(nodes),
+  step: `run ${eitherAnswer(nodes)}`,
+});
 
 function wayInProject(secrets: readonly UndecidedSecret[], hasOthers: boolean): WayOut {
   const { sending, skipping } = commandsFor(secrets, hasOthers);
