@@ -29,12 +29,13 @@ const addsCheck = ({ checks }: ProjectLine, earlier: readonly ProjectLine[]): bo
 
 /** If `make lint` runs `mypy src`, then nobody runs `mypy .` in that project. */
 function isCalledByTask(
-  { line, runs, calls: [call] }: ProjectLine,
+  { line, runs, runsTests, calls: [call] }: ProjectLine,
   earlier: readonly ProjectLine[],
 ): boolean {
   if (call === undefined || !line.endsWith(runs.join('; '))) return false;
   const start = `${call.replace(WHOLE_FOLDER, '')} `;
-  return earlier
-    .filter((one) => isMainTask(one.line))
-    .some(({ calls }) => calls.some((other) => `${other} `.startsWith(start)));
+  // A pass of `go test $(ARGS)` holds for no other line, so the node would never be trusted with the suite.
+  const standsForIt = (other: string): boolean =>
+    `${other} `.startsWith(start) && !(runsTests && other.includes('$'));
+  return earlier.filter((one) => isMainTask(one.line)).some(({ calls }) => calls.some(standsForIt));
 }

@@ -53,6 +53,7 @@ export interface ProjectLine {
   readonly synonyms: readonly string[];
   readonly standing: Standing;
   readonly isCheck: boolean;
+  readonly runsTests: boolean;
   /** It serves, formats or measures, or does no work. */
   readonly hasOtherPurpose: boolean;
   readonly lacksDependencies: boolean;
@@ -123,6 +124,7 @@ export async function readLine(
     synonyms: [],
     standing: standingOf(read, findings),
     isCheck: classified.purpose === 'check',
+    runsTests: known?.some(({ kind }) => kind === 'tests') === true,
     lacksDependencies: calls.some((one) => one.isGuess !== true && lacksDependencies(one, cwd)),
     hasOtherPurpose:
       classified.servesOrWatches ||

@@ -90,6 +90,11 @@ it.each<{ of: string; files: Files; lines: string[] }>([
     lines: ['make test', 'go vet ./...'],
   },
   {
+    of: 'a task whose tests are chosen by a variable, so that its pass holds for no other line',
+    files: { Makefile: 'test:\n\tgo test $(ARGS) ./...\n', 'go.mod': '' },
+    lines: ['make test', 'go test ./...', 'go vet ./...'],
+  },
+  {
     of: 'mypy with files in its settings',
     files: { 'pyproject.toml': '[tool.mypy]\nstrict = true\nfiles = ["src"]\n' },
     lines: ['mypy'],
