@@ -52,7 +52,7 @@ export function undecidedVariables(submitter: Submitter): UndecidedVariable[] {
   const withheld = Object.keys(variables)
     .filter((name) => !isSentIn(passed, name) && decisions[name] !== 'skip' && ENV_NAME.test(name))
     .toSorted();
-  const sendable = new Set(sendableAmong(withheld, submitter));
+  const sendable = new Set(sendableAmong(withheld, submitter)).difference(new Set(passed.tooMuch));
 
   const isSecret = (name: string): boolean =>
     passed.secrets.includes(name) ||
@@ -146,7 +146,10 @@ export function asSecret({ name, why, isSendable, answers }: UndecidedVariable):
 /** `secrets send` sends no path outside the project. */
 function sendableAmong(names: readonly string[], submitter: Submitter): string[] {
   const sending = Object.fromEntries(names.map((name) => [name, 'send'] as const));
-  const passed = filterEnv({ ...submitter, decisions: { ...submitter.decisions, ...sending } });
+  const variables = Object.fromEntries(
+    names.map((name) => [name, submitter.variables[name] ?? '']),
+  );
+  const passed = filterEnv({ ...submitter, variables, decisions: sending });
   return names.filter(
     (name) => isSentIn(passed, name) && !isAgentCredential(name, submitter.variables),
   );

@@ -1,6 +1,9 @@
 // Tables of the environment variables that are not sent to other nodes, by the reason why not.
-import { fitsWildcards, type Variables, wordsIn } from '../../../util/index.ts';
+import { fitsWildcards, RecentMap, type Variables, wordsIn } from '../../../util/index.ts';
 import { variablesOfToolchains } from '../../../toolchains/tables/collect.ts';
+
+/** A shell has about the same names for each job, so a table remembers its answers for this many. */
+const NAMES_KEPT_MAX = 512;
 
 type NameTest = (name: string) => boolean;
 
@@ -8,7 +11,10 @@ type NameTest = (name: string) => boolean;
 function matcherOf(...lists: readonly string[]): NameTest {
   const whole = new Set(lists.flatMap(wordsIn));
   const patterns = [...whole].filter((one) => one.includes('*'));
-  return (name) => whole.has(name) || patterns.some((one) => fitsWildcards(one, name));
+  const known = new RecentMap<string, boolean>(NAMES_KEPT_MAX);
+  return (name) =>
+    whole.has(name) ||
+    known.getOrCreate(name, () => patterns.some((one) => fitsWildcards(one, name)));
 }
 
 /** These describe one machine, login or terminal, so they would be wrong on another node. */
