@@ -63,6 +63,7 @@ it.each(SEARCHES)('the search %s finds a leftover that appears during it', async
   let pid = 0;
   vi.spyOn(system, 'processes').mockImplementationOnce(async () => {
     pid = startOrphan(cookie);
+    await until('it has its session', () => system.process(pid)?.sid === pid);
     return { rows: [], bytesOf: () => 0, isBusy: () => false };
   });
   const found = await searches[search]();
