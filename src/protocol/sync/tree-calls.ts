@@ -288,6 +288,8 @@ export const addressedCallSchema = z.object({
   project: projectKeySchema,
   tree: treeNameSchema,
   call: treeCallSchema,
+  /** The call belongs to a copy that is sent ahead, for which the node gives up nothing. */
+  isAhead: z.boolean().optional(),
 });
 
 /**

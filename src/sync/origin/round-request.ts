@@ -102,6 +102,7 @@ export function roundRequestOf(due: DueRound, sources: RequestSources): RoundReq
     mayCompress: isWorthCompressing(link),
     kind,
     isPeriodic: isPeriodic(due),
+    isAhead: demands.every(({ why }) => why === 'first copy'),
     isThorough: kind === 'overwrite' || needsThoroughScan(due),
     isRetry: isDemandedFor(due, 'end') && !jobs.some(hasEnded),
     jobs: kind === 'overwrite' ? [] : jobs.map(roundJobOf),

@@ -73,6 +73,7 @@ export async function survey(
   request: SurveyRequest,
 ): Promise<Result<Survey, ScanRefusal>> {
   const { isBusy: otherJobsRun } = request;
+  store.noteUse(request);
   // The first watched scan checks every file, too, and starts the file watcher.
   const isFirstScan = store.repositories === null;
   const scanned = await store.scanner.scan(

@@ -345,7 +345,7 @@ export class TreeClient implements Endpoint {
     if (this.#cache.list !== null) this.#cache.list.calls += 1;
     if (CALLS_THAT_OUTDATE_CONTENTS.has(call.op)) this.#contentsFromScan.clear();
 
-    const value = { project: scan.project.key, tree, call };
+    const value = { project: scan.project.key, tree, call, isAhead: this.#request.isAhead };
     const answer = await this.#exchange(encodeCallFrame({ value, body, mayCompress }));
     if (answer.fault !== undefined) throw new RoundError(answer.fault.code, answer.fault.message);
 

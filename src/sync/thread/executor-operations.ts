@@ -163,7 +163,7 @@ export class ExecutorOperations {
       }
 
       const treeId = `${origin}/${data.project}/${data.tree}`;
-      return this.#enqueue(treeId, (server) => server.serve(data.call, decoded.body));
+      return this.#enqueue(treeId, (server) => server.serve(data.call, decoded.body), data.isAhead);
     };
     return frameOf(await answer().catch(faultOf), mayCompress);
   }
@@ -193,11 +193,16 @@ export class ExecutorOperations {
     });
   }
 
-  #enqueue(treeId: string, work: (server: TreeServer) => Promise<Answer>): Promise<Answer> {
+  #enqueue(
+    treeId: string,
+    work: (server: TreeServer) => Promise<Answer>,
+    isAhead = false,
+  ): Promise<Answer> {
     return this.#queue.run(treeId, async () => {
       const tree = this.#trees.find(treeId);
       if (tree === null)
         return err({ code: 'gone', message: 'the tree of the project there is gone' });
+      tree.noteCall(isAhead);
       return work(this.#serverOf(tree));
     });
   }
@@ -513,6 +518,7 @@ export class ExecutorOperations {
   loaded(): LoadedProject[] {
     return [...this.#servers].map(([tree, { scanner }]) => ({
       lastScan: scanner.lastScan,
+      isAhead: tree.isFilledAhead,
       unload: () => this.#closeServer(tree),
     }));
   }
@@ -529,7 +535,9 @@ export class ExecutorOperations {
     this.#servers.set(tree, server);
 
     const idle = [...this.#servers.keys()].filter(({ leases }) => leases.size === 0);
-    for (const other of idle.slice(0, -IDLE_SERVED_MAX)) this.#closeServer(other);
+    const inOrderOfClosing = new Set([...idle.filter((one) => one.isFilledAhead), ...idle]);
+    for (const other of [...inOrderOfClosing].slice(0, -IDLE_SERVED_MAX))
+      if (other !== tree) this.#closeServer(other);
     return server;
   }
 

@@ -67,6 +67,7 @@ export class ProjectStores {
     const idle = [...this.#open].filter(([, { users }]) => users === 0);
     return idle.map(([key, { store }]) => ({
       lastScan: store.scanner.lastScan,
+      isAhead: store.isOnlyAhead,
       unload: () => this.unload(key),
     }));
   }

@@ -14,6 +14,8 @@ export const KEPT_PATHS_MAX = 100_000;
 export interface LoadedProject {
   /** Null if it was loaded only to tidy up, or to read its shelf. */
   readonly lastScan: ScanMark | null;
+  /** It was loaded for a copy that is sent ahead, and so takes the place of no other. */
+  readonly isAhead: boolean;
   readonly unload: () => void;
 }
 
@@ -28,7 +30,7 @@ export function unloadUnused(loaded: readonly LoadedProject[], nowMs: number): n
     const hasRoom = isNoneKeptYet || keptPaths + paths <= KEPT_PATHS_MAX;
     if (leftMs > 0 && hasRoom) {
       keptPaths += paths;
-      nextExpiryMs = leftMs;
+      nextExpiryMs = Math.min(leftMs, nextExpiryMs ?? leftMs);
     } else {
       unload();
     }
@@ -36,7 +38,10 @@ export function unloadUnused(loaded: readonly LoadedProject[], nowMs: number): n
   return nextExpiryMs;
 }
 
+/** Those that are only sent ahead come last. */
 export function latestFirst(loaded: readonly LoadedProject[]): LoadedProject[] {
   const usedAtMs = ({ lastScan }: LoadedProject): number => lastScan?.atMs ?? -1;
-  return loaded.toSorted((one, other) => usedAtMs(other) - usedAtMs(one));
+  return loaded.toSorted(
+    (one, other) => Number(one.isAhead) - Number(other.isAhead) || usedAtMs(other) - usedAtMs(one),
+  );
 }

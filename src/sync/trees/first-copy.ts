@@ -22,9 +22,14 @@ export class FirstCopy {
     writeFileSync(this.#file, '');
   }
 
+  /** No round has ended in the tree, so no command has run there either. */
+  get isUnfinished(): boolean {
+    return existsSync(this.#file);
+  }
+
   /** What a full disk keeps from being listed counts as an only copy. */
   noteSent(placings: readonly Placing[]): void {
-    if (!existsSync(this.#file)) return;
+    if (!this.isUnfinished) return;
     const contents = placings.flatMap(({ entry }) => (entry && contentOf(entry)) ?? []);
     const text = SEPARATOR + contents.join(SEPARATOR);
     ifThere(() => writeFileSync(this.#file, text, { flag: 'a' }), NO_ROOM);

@@ -21,6 +21,9 @@ export const DISK_FULL = {
  */
 const FREE_BYTES_MIN = 64 * MIB;
 const FREE_SHARE_MIN = 1 / 16;
+/** A copy that is sent ahead may never be used, so it leaves these shares free. */
+const QUOTA_SHARE_LEFT_AHEAD = 1 / 2;
+const DISK_SHARE_LEFT_AHEAD = 1 / 5;
 /** Even the smallest file or folder takes this much of a usual disk. */
 const BLOCK_BYTES = 4 * KIB;
 /** The projects of one origin are limited, since even a small project needs folders and records. */
@@ -46,11 +49,38 @@ export class TreeQuota {
   }
 
   /**
-   * Makes room for `bytes` in a tree, by removing old output and its origin's spare trees.
+   * Makes room for `bytes` in a tree, by removing old output and spare trees. For a copy that is sent
+   * ahead, nothing is removed.
    * @param entries how many files and folders they make up
    * @returns null, or why there is no room
    */
   async reserve(tree: Tree, bytes: number, entries = 0): Promise<TreeFault | null> {
+    const diskBytes = bytes + entries * BLOCK_BYTES;
+    const fault = tree.isFilledAhead
+      ? await this.#findRoomAhead(tree, bytes, diskBytes)
+      : await this.#makeRoomFor(tree, bytes, diskBytes);
+    if (fault === null) tree.update({ bytes: tree.record.bytes + bytes, measuredMs: 0 });
+    return fault;
+  }
+
+  /** The fault is neither `quota` nor `no_space`, since a command may well get that room. */
+  async #findRoomAhead(tree: Tree, bytes: number, diskBytes: number): Promise<TreeFault | null> {
+    const declined = (share: string): TreeFault => ({
+      code: 'refused',
+      message: `a copy that is sent ahead must leave ${share} there free`,
+    });
+    if (!leavesFree(tree.meta, diskBytes, DISK_SHARE_LEFT_AHEAD))
+      return declined('a fifth of the disk');
+
+    const bytesMax = this.#quotaBytes * (1 - QUOTA_SHARE_LEFT_AHEAD);
+    if ((await this.#measuredBytesLeft(tree.origin, bytesMax - bytes)) < 0)
+      return declined('half of the quota');
+
+    this.#granted.delete(tree.origin);
+    return null;
+  }
+
+  async #makeRoomFor(tree: Tree, bytes: number, diskBytes: number): Promise<TreeFault | null> {
     const { origin } = tree;
     let granted = this.#granted.get(origin) ?? 0;
     if (granted < bytes) {
@@ -62,15 +92,22 @@ export class TreeQuota {
       return { code: 'quota', message };
     }
 
-    // On a full disk, all spare trees of the origin go.
-    const neededBytes = bytes + entries * BLOCK_BYTES + roomForCommand(tree);
+    const neededBytes = diskBytes + roomForCommand(tree);
+    await this.#removeSentAhead(tree, () => freeDiskSpace(tree.meta).bytes < neededBytes);
+    // On a disk that is still full, old output goes, and then all spare trees of the origin.
     const isDiskFull = (): boolean => !makeRoom(tree.meta, neededBytes);
     if (isDiskFull()) await this.#shrink(origin, 0, tree, isDiskFull);
     if (isDiskFull()) return DISK_FULL;
 
     this.#granted.set(origin, granted - bytes);
-    tree.update({ bytes: tree.record.bytes + bytes, measuredMs: 0 });
     return null;
+  }
+
+  /** All origins share the disk, so none of them may fill it with what no command has used. */
+  async #removeSentAhead(exempt: Tree, isRoomShort: () => boolean): Promise<void> {
+    if (!isRoomShort()) return;
+    for (const tree of this.#trees.all().filter(isOnlyAhead))
+      if (tree !== exempt && isRoomShort()) await this.#spare.removeIfSpare(tree);
   }
 
   /**
@@ -137,12 +174,8 @@ export class TreeQuota {
     exempt: Tree | null,
     isStillFull = (): boolean => true,
   ): Promise<number> {
-    const bytesLeft = (): number =>
-      this.#trees.all([origin]).reduce((left, { record }) => left - record.bytes, bytesMax);
-
-    // The recorded sizes may be too high, so the trees are measured before any of them goes.
-    if (bytesLeft() < 0) for (const tree of this.#trees.all([origin])) await this.bytesOf(tree);
-    if (bytesLeft() >= 0) return bytesLeft();
+    const bytesLeft = (): number => this.#bytesLeft(origin, bytesMax);
+    if ((await this.#measuredBytesLeft(origin, bytesMax)) >= 0) return bytesLeft();
 
     for (const tree of this.#inOrderOfRemoval(origin)) {
       if (bytesLeft() >= 0 || tree === exempt) continue;
@@ -152,13 +185,35 @@ export class TreeQuota {
     return bytesLeft();
   }
 
-  /** The trees of removed, of missing and of live work trees, each the oldest first. */
+  #bytesLeft(origin: NodeId, bytesMax: number): number {
+    return this.#trees.all([origin]).reduce((left, { record }) => left - record.bytes, bytesMax);
+  }
+
+  /** The recorded sizes may be too high, so the trees are measured before room counts as short. */
+  async #measuredBytesLeft(origin: NodeId, bytesMax: number): Promise<number> {
+    if (this.#bytesLeft(origin, bytesMax) < 0)
+      for (const tree of this.#trees.all([origin])) await this.bytesOf(tree);
+    return this.#bytesLeft(origin, bytesMax);
+  }
+
+  /**
+   * The trees that were only sent ahead, then those of removed, of missing and of live work trees,
+   * each the oldest first.
+   */
   #inOrderOfRemoval(origin: NodeId): Set<Tree> {
     const oldestFirst = this.#trees.all([origin]).sort((a, b) => a.record.usedMs - b.record.usedMs);
     const removed = oldestFirst.filter(({ removal }) => removal?.isCertain === true);
     const missing = oldestFirst.filter(({ removal }) => removal?.isCertain === false);
-    return new Set([...removed, ...missing, ...oldestFirst]);
+    return new Set([...oldestFirst.filter(isOnlyAhead), ...removed, ...missing, ...oldestFirst]);
   }
+}
+
+const isOnlyAhead = ({ record }: Tree): boolean => record.isOnlyAhead === true;
+
+/** A disk that reports no size has room. */
+function leavesFree(folder: string, bytes: number, share: number): boolean {
+  const { blocks, bsize } = statfsSync(folder);
+  return freeDiskSpace(folder).bytes - bytes >= blocks * bsize * share;
 }
 
 function roomForCommand({ meta }: Tree): number {

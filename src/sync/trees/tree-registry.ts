@@ -131,7 +131,8 @@ export class TreeRegistry {
   }
 
   /**
-   * Lists the shared trees of other work trees of the same repository, the last used first. A tree
+   * Lists the shared trees of other work trees of the same repository, the last used first. Those
+   * that were only sent ahead come last, since no command has built or installed in them. A tree
    * that only waits for its missing work tree is left out, since its build may refer to that path.
    */
   siblings({ origin, project }: Tree): Tree[] {
@@ -140,12 +141,13 @@ export class TreeRegistry {
 
     const isKeptForItsOwner = ({ removal, record }: Tree): boolean =>
       removal?.isCertain === false && record.kept !== undefined;
+    const usedMsOf = ({ record }: Tree): number => (record.isOnlyAhead ? 0 : record.usedMs);
     const others = this.projects(origin).filter((other) => other !== project);
     return others
       .filter((other) => this.recordOf(origin, other)?.repository === repository)
       .flatMap((other) => this.find(`${origin}/${other}/${SHARED_TREE}`) ?? [])
       .filter((other) => !isKeptForItsOwner(other))
-      .toSorted((a, b) => b.record.usedMs - a.record.usedMs)
+      .toSorted((a, b) => usedMsOf(b) - usedMsOf(a))
       .slice(0, SIBLINGS_MAX);
   }
 

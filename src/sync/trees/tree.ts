@@ -38,6 +38,8 @@ const recordSchema = z.looseObject({
   holdsOnlyCopies: z.boolean().optional(),
   /** The tree is private, and nobody wants what its last command made, as with `--no-return`. */
   isThrowaway: z.boolean().optional(),
+  /** The tree was sent ahead, and no command has used it since. */
+  isOnlyAhead: z.boolean().optional(),
   /**
    * The origin has said that the work tree is gone. That holds only while its `usedMs` is the
    * record's, since a stored record may have kept the field when a job used the tree again.
@@ -83,6 +85,7 @@ export class Tree {
   /** Where the command that has ended last wrote beside the project, if it did. */
   writtenBeside: readonly string[] | undefined;
   #record: TreeRecord;
+  #isFilledAhead = false;
   /** The commands that use the tree, by the names of their attempts. */
   readonly #leases = new Map<string, Lease>();
 
@@ -158,6 +161,22 @@ export class Tree {
     this.save();
   }
 
+  /** Whether the origin's latest call belongs to a copy that is sent ahead. */
+  get isFilledAhead(): boolean {
+    return this.#isFilledAhead;
+  }
+
+  noteCall(isAhead: boolean): void {
+    this.#isFilledAhead = isAhead;
+    if (isAhead && this.firstCopy.isUnfinished) this.#setOnlyAhead(true);
+  }
+
+  #setOnlyAhead(isOnlyAhead: boolean): void {
+    if (isOnlyAhead === (this.#record.isOnlyAhead ?? false)) return;
+    this.update({ isOnlyAhead });
+    this.saveIfRoom();
+  }
+
   update(change: Partial<TreeRecord>): void {
     this.#record = { ...this.#record, ...change };
   }
@@ -197,6 +216,7 @@ export class Tree {
    */
   begin(attempt: string, note: string, changesGoHome: boolean): void {
     this.writtenBeside = undefined;
+    this.#setOnlyAhead(false);
     if (!this.isUnsettled) this.#touchSettled();
     if (changesGoHome && !this.isUnsettled) {
       writeFileSync(this.#unsettledFile, '');

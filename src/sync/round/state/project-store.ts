@@ -48,6 +48,8 @@ export class ProjectStore {
   readonly intentions: StoredMap<Intention>;
   /** The repositories of the last scan; null before the first one. */
   repositories: readonly string[] | null = null;
+  /** The project was loaded for a copy that is sent ahead, and no command has used it since. */
+  isOnlyAhead = false;
   readonly #syncStates = new RecentMap<string, SyncState>(SYNC_STATES_IN_MEMORY_MAX);
 
   constructor(folder: string, project: Project, env: Variables) {
@@ -89,6 +91,11 @@ export class ProjectStore {
   /** Whether somebody has removed the store's folder. What is in memory is then outdated. */
   get isGone(): boolean {
     return !existsSync(join(this.folder, PROJECT_FILE));
+  }
+
+  /** Call this before each survey and each round. */
+  noteUse({ isAhead = false }: { readonly isAhead?: boolean }): void {
+    this.isOnlyAhead = isAhead && (this.isOnlyAhead || this.scanner.lastScan === null);
   }
 
   /** Marks the store as used now, so that the cleanup of unused projects spares it. */

@@ -18,6 +18,20 @@ test('a first copy is one round that no job follows', async () => {
   expect({ jobs: rig.jobs.all, posted: rig.posted }).toEqual({ jobs: [], posted: [] });
 });
 
+test('the round of a first copy says that it is sent ahead, and that of a command does not', async () => {
+  const rig = newRig();
+  await awaited(rig.stayHere(1));
+  await rig.start(2, 'beta');
+  expect(rig.requests.map(({ isAhead }) => isAhead)).toEqual([true, false]);
+});
+
+test('a first copy that a node declines is no sign of a full quota', async () => {
+  const rig = newRig();
+  rig.tell = () => ({ fault: { code: 'refused', message: 'it leaves half of the quota free' } });
+  await awaited(rig.stayHere(1));
+  expect([...rig.notices.values()]).toEqual([]);
+});
+
 test('a first copy gives back its tree and its lease', async () => {
   const rig = newRig();
   await awaited(rig.stayHere(1));

@@ -11,10 +11,13 @@ const NOW_MS = 10 * IN_USE_MS;
  * @param projects by name, how long ago each was scanned and how many paths it has; null if it was
  *   never scanned
  */
-function unloadAmong(projects: Record<string, { agoMs: number; paths: number } | null>) {
+function unloadAmong(
+  projects: Record<string, { agoMs: number; paths: number; isAhead?: true } | null>,
+) {
   const unloaded: string[] = [];
   const loaded = Object.entries(projects).map(([name, scan]) => ({
     lastScan: scan && { atMs: NOW_MS - scan.agoMs, paths: scan.paths },
+    isAhead: scan?.isAhead ?? false,
     unload: () => void unloaded.push(name),
   }));
   return { nextExpiryMs: unloadUnused(loaded, NOW_MS), unloaded: unloaded.toSorted() };
@@ -54,4 +57,18 @@ it('the sync thread unloads the projects that would exceed the bound on paths, t
     second: { agoMs: 2, paths },
   };
   expect(unloadAmong(projects).unloaded).toEqual(['third']);
+});
+
+it('the sync thread unloads no project for one that was only sent ahead', () => {
+  const paths = 0.6 * KEPT_PATHS_MAX;
+  const projects = {
+    used: { agoMs: 2, paths },
+    ahead: { agoMs: 1, paths, isAhead: true as const },
+  };
+  expect(unloadAmong(projects).unloaded).toEqual(['ahead']);
+});
+
+it('a project that was only sent ahead does not put off the expiry of an older one', () => {
+  const ahead = { agoMs: 1, paths: 10, isAhead: true as const };
+  expect(unloadAmong({ ...SCANNED_LATELY, ahead }).nextExpiryMs).toBe(5);
 });
