@@ -11,16 +11,16 @@ const LONG_AGO = new Date('2020-01-01T00:00:00.5Z');
 
 afterEach(() => vi.restoreAllMocks());
 
-const readAsNewJob = (path) => new SmallFileReader().text(path);
-const untilSettled = (path) =>
+const readAsNewJob = (path: string) => new SmallFileReader().text(path);
+const untilSettled = (path: string) =>
   vi.waitUntil(() => isSettled(statSync(path), Date.now()), { timeout: 10_000, interval: 10 });
 
-function writeWithOldTime(path, text) {
+function writeWithOldTime(path: string, text: string) {
   writeFileSync(path, text);
   utimesSync(path, LONG_AGO, LONG_AGO);
 }
 
-async function fileReadBefore(text) {
+async function fileReadBefore(text: string) {
   const path = join(folder(), 'settings.toml');
   writeWithOldTime(path, text);
   await untilSettled(path);
@@ -53,7 +53,8 @@ describe('a small file that an earlier job has read', () => {
 
 describe('a link that has led nowhere', () => {
   it('is read once its target exists', async () => {
-    const [link, target] = [join(folder(), 'link'), join(folder(), 'target')];
+    const link = join(folder(), 'link');
+    const target = join(folder(), 'target');
     symlinkSync(target, link);
     await untilSettled(join(link, '..'));
     expect(await readAsNewJob(link)).toBeNull();
