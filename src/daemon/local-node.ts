@@ -296,6 +296,8 @@ export class LocalNode {
     const isOverloaded = false;
     return offerFor(spec, tookMs, {
       home,
+      project: history.placeOf(spec.cwd),
+      jobsQueued: origin.jobsQueued,
       lastMs: (history.estimate(spec.cwd, spec.command) ?? 0) * MS_PER_SECOND,
       classify: () => classOf(spec, this.#services, environment, isOverloaded),
       explain: () => this.#explainPlacement(spec, environment),

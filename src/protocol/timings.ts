@@ -45,7 +45,7 @@ export const SYNC_PROGRESS_MS = 2.5 * MS_PER_SECOND;
  */
 export const SYNC_SILENCE_MS = 24 * SYNC_PROGRESS_MS;
 
-/** A test suite that takes longer is split under `[split] auto`, or else gets a hint. */
+/** A test suite that takes longer is split under `[split] auto` without a trial, or else gets a hint. */
 export const LONG_SUITE_MS = 30 * MS_PER_SECOND;
 
 /** The two timeouts that users can set. All others in `Timings` are derived from them. */

@@ -11,6 +11,7 @@ import { messageOf } from '../util/index.ts';
 import { withBuildFacts } from './builds/build-log.ts';
 import { SpreadBuild } from './builds/spread-build.ts';
 import { catchingVariables, installTestRunnerCatchers, withoutCatchers } from './catching.ts';
+import { gainsAt, noteSplitRun } from './gains.ts';
 import { commandHistory } from './history.ts';
 import {
   copyOfLoaderVariables,
@@ -84,7 +85,7 @@ export async function hostCommand(
       makesFolder: true,
     });
 
-    if (!end.isCancelled) await noteTimeAlone(command, end);
+    if (!end.isCancelled) await Promise.all([noteTimeAlone(command, end), noteGain(command, end)]);
     return { exitCode: end.exitCode, facts: withLastLines };
   } finally {
     session.remove();
@@ -229,4 +230,15 @@ function noteTimeAlone({ home, spec }: HostedCommand, end: CommandEnd): Promise<
 
   const history = commandHistory(home, spec.cwd, lineOf(spec.command));
   return history.write({ alone_ms: aloneMs, costs_ms: [], was_hinted: true });
+}
+
+async function noteGain({ home, spec }: HostedCommand, end: CommandEnd): Promise<void> {
+  const { tests, parts = [], error } = end.suites?.facts ?? {};
+  await noteSplitRun(await gainsAt(home, spec.cwd, lineOf(spec.command)), {
+    // A pipe may hide the exit code of the tests.
+    hasPassed: end.exitCode === 0 && (tests?.failed ?? 0) === 0 && error === undefined,
+    wasShared: new Set(parts.map(({ node }) => node)).size > 1,
+    tookMs: end.tookMs,
+    aloneMs: end.suites?.aloneMs ?? 0,
+  });
 }

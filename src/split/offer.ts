@@ -1,12 +1,16 @@
 // Decides in the daemon whether a command is split without being asked, or gets a hint about
 // `--split`. Only running it shows whether it starts a test runner or a compiler, so this goes by
 // its words and its history, and decides no verdict.
+import { isDeepStrictEqual } from 'node:util';
 import { nullIfRefused } from '../client/run-reports.ts';
 import type { ApiResults, ExplainReport, Home, JobSpec, SplitOffer } from '../client/types.ts';
 import { walkCommand } from '../commands/rules/shell/command-walk.ts';
+import type { ProjectLocation } from '../jobs/rules/history/command-key.ts';
 import { type Facts, sharePlatform } from '../protocol/mesh/facts.ts';
 import { LONG_SUITE_MS } from '../protocol/timings.ts';
+import { checkProjectSettings } from '../sync/origin/project-settings.ts';
 import { cliCommand, sumOf } from '../util/index.ts';
+import { gainsOf, hasGained } from './gains.ts';
 import { commandHistory, type CommandHistory } from './history.ts';
 import { type SplitSettings, splitSettingsAt } from './project-split.ts';
 import { lineOf, shellWords, typedWordsOf } from './shell-lines.ts';
@@ -20,6 +24,9 @@ interface KnownNode {
 
 interface OfferContext {
   readonly home: Home;
+  readonly project: ProjectLocation;
+  /** How many jobs of this node wait for a slot. */
+  readonly jobsQueued: number;
   /** How long the command took when it last ran unsplit; 0 if that is not known. */
   readonly lastMs: number;
   readonly classify: () => Promise<ApiResults['classify']>;
@@ -38,7 +45,7 @@ interface Sharing {
 /**
  * Decides whether to split a command automatically. If `tookMs` is given, the command has just run
  * unsplit, and may get a one-time hint about `--split` instead. Most commands are known to be
- * short, and cost only one file lookup.
+ * short, and cost only two file lookups.
  */
 export function offerFor(
   spec: JobSpec,
@@ -49,14 +56,39 @@ export function offerFor(
 }
 
 async function offerBeforeRun(spec: JobSpec, context: OfferContext): Promise<SplitOffer> {
+  const answers = await Promise.all([isLongToSplit(spec, context), gainsNow(spec, context)]);
+  return { auto: answers.includes(true), hint: null };
+}
+
+async function isLongToSplit(spec: JobSpec, context: OfferContext): Promise<boolean> {
   const history = await commandHistory(context.home, spec.cwd, lineOf(spec.command)).read();
-  if (Math.max(context.lastMs, aloneMsIn(history)) <= LONG_SUITE_MS) return NO_OFFER;
+  if (Math.max(context.lastMs, aloneMsIn(history)) <= LONG_SUITE_MS) return false;
 
   const settings = await validSettingsOf(spec);
-  if (settings === null || !settings.auto) return NO_OFFER;
+  return settings?.auto === true && (await sharingOf(spec, settings, history, context)) !== null;
+}
 
-  const sharing = await sharingOf(spec, settings, history, context);
-  return sharing === null ? NO_OFFER : { auto: true, hint: null };
+/** A shorter suite is worth the slots of several nodes only if it has gained, and they are free. */
+async function gainsNow(spec: JobSpec, context: OfferContext): Promise<boolean> {
+  const { home, project, lastMs, jobsQueued } = context;
+  const gains = await gainsOf(home, project, lineOf(spec.command)).read();
+  if (!hasGained(gains, lastMs) || jobsQueued > 0) return false;
+
+  const settings = await validSettingsOf(spec);
+  if (settings === null) return false;
+  if (!(settings.auto ?? (await isAutoInMainWorkTree(settings, project)))) return false;
+
+  const { candidates } = await context.explain();
+  return candidates.filter(({ terms }) => terms['queue_wait'] === 0).length > 1;
+}
+
+/**
+ * What `init` has set is missing in other work trees until it is committed. If more of `[split]` is
+ * missing there, the suite may not be split as it was when it gained.
+ */
+async function isAutoInMainWorkTree(own: SplitSettings, { id }: ProjectLocation): Promise<boolean> {
+  const main = await checkProjectSettings(id);
+  return main.ok && isDeepStrictEqual(main.value.split, { ...own, auto: true });
 }
 
 async function offerAfterRun(
@@ -69,7 +101,7 @@ async function offerAfterRun(
   if (tookMs <= LONG_SUITE_MS || history.was_hinted || namesOneTestFile(spec)) return NO_OFFER;
 
   const settings = await validSettingsOf(spec);
-  if (settings === null || settings.auto) return NO_OFFER;
+  if (settings === null || settings.auto === true) return NO_OFFER;
 
   const sharing = await sharingOf(spec, settings, history, context);
   if (sharing === null) return NO_OFFER;

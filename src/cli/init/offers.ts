@@ -1,4 +1,4 @@
-import type { ComparedRun, Comparison } from '../../client/compare/comparison.ts';
+import type { Comparison } from '../../client/compare/comparison.ts';
 import { platformOf, platformsOfMesh } from '../../client/other-platforms.ts';
 import {
   describeChange,
@@ -13,11 +13,11 @@ import { EFFECT_OF_ANY_OS } from '../mesh/platform-offer.ts';
 import type { Choice } from './choices.ts';
 import { differedOn, passedAlikeOn } from './compare-step.ts';
 import { programsThatKeepHere } from './outlook.ts';
-import { changeSetting, confirms, say, type Session } from './session.ts';
-import { paysToSplit } from './split-trial.ts';
+import { changeSetting, confirms, confirmsByDefault, say, type Session } from './session.ts';
+import { describeTrial, hasGainedBefore, paysToSplit, suitesWorthTrial } from './split-trial.ts';
 
 const EFFECT_OF_SPLIT =
-  'shares each long suite among the nodes. That takes their slots, and tests that depend on each other may then fail';
+  'shares the suites that gain among the nodes, and any suite or parallel build of over 30 s. That takes their slots, and tests that depend on each other may then fail';
 const EFFECT_OF_EXCLUSION =
   'lets it be offloaded. The tests then no longer update your own build, so run `cargo build` before you start that';
 
@@ -57,38 +57,38 @@ export async function offerExclusion(session: Session, { line }: Choice): Promis
   await offer(session, finding, change, EFFECT_OF_EXCLUSION);
 }
 
-/** The setting holds for all long suites of the project, so each of them has to gain by it. */
+/** The setting also splits suites of over LONG_SUITE_MS that have not gained, so each of those has to. */
 export async function offerSplit(
   session: Session,
   comparisons: ReadonlyMap<Choice, Comparison | null>,
 ): Promise<void> {
-  if (session.mode !== 'ask' || (await settingsOf(session.root)).split.auto) return;
-  const suites = [...comparisons].flatMap(([{ line }, comparison]) => {
-    const whole = comparison?.outcome === 'all pass' ? quickestRunOf(comparison) : undefined;
-    return whole?.tests?.passed != null && whole.duration_ms > LONG_SUITE_MS ? { line, whole } : [];
-  });
-  if (suites.length === 0) return;
+  if (session.mode !== 'ask') return;
+  const { auto } = (await settingsOf(session.root)).split;
+  if (auto === false) return;
 
-  for (const { line, whole } of suites) {
-    say(session, '', `\`${line}\` takes long, and a split run may be quicker.`);
-    if (!(await confirms(session, 'Try one?')) || !(await paysToSplit(session, line, whole)))
-      return;
+  let hasAnyGained = false;
+  for (const suite of suitesWorthTrial(comparisons)) {
+    const isLong = suite.whole.duration_ms > LONG_SUITE_MS;
+    if (auto === true && (isLong || (await hasGainedBefore(session, suite)))) continue;
+
+    say(session, '', describeTrial(suite));
+    if ((await confirmsByDefault(session, 'Try one?')) && (await paysToSplit(session, suite)))
+      hasAnyGained = true;
+    else if (isLong) return;
   }
-  const change = { path: ['split', 'auto'], value: true } as const;
-  await offer(session, 'Splitting pays.', change, EFFECT_OF_SPLIT);
-}
+  if (auto === true || !hasAnyGained) return;
 
-const quickestRunOf = ({ runs }: Comparison): ComparedRun | undefined =>
-  runs
-    .filter(({ verdict }) => verdict !== 'not compared')
-    .toSorted((one, other) => one.duration_ms - other.duration_ms)[0];
+  const change = { path: ['split', 'auto'], value: true } as const;
+  await offer(session, 'Splitting pays.', change, EFFECT_OF_SPLIT, confirmsByDefault);
+}
 
 async function offer(
   session: Session,
   finding: string,
   change: SettingChange,
   effect: string,
+  agrees: typeof confirms = confirms,
 ): Promise<void> {
   say(session, '', `${finding} ${describeChange(change)} ${effect}.`);
-  if (await confirms(session, 'Set it?')) changeSetting(session, change);
+  if (await agrees(session, 'Set it?')) changeSetting(session, change);
 }

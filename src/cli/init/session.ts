@@ -46,6 +46,9 @@ export async function ask({ signal }: Session, prompt: string): Promise<string> 
 export const confirms = async (session: Session, question: string): Promise<boolean> =>
   /^y(?:es)?$/.test(await ask(session, `${question} [y/N] `));
 
+export const confirmsByDefault = async (session: Session, question: string): Promise<boolean> =>
+  /^(?:y|yes|)$/.test(await ask(session, `${question} [Y/n] `));
+
 /** The indexes that an answer such as `1 3` names among `count` items; null if it is no such answer. */
 export function indexesIn(answer: string, count: number): number[] | null {
   const indexes = answer

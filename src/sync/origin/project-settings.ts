@@ -115,7 +115,8 @@ const sections = {
     os: z.enum(['same', 'any']).optional().register(accepts, { text: '"same" or "any"' }),
   },
   split: {
-    auto: z.boolean().default(false).register(accepts, { text: 'true or false' }),
+    // If it is absent, `init` offers it, and a linked work tree may follow the main one.
+    auto: z.boolean().optional().register(accepts, { text: 'true or false' }),
     independent: z.boolean().default(false).register(accepts, { text: 'true or false' }),
     list: splitSetting('a shell line that prints one unit on each line'),
     run: splitSetting('a shell line with {} in the place of the units', line.includes('{}')),

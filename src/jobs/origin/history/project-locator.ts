@@ -49,7 +49,7 @@ export class ProjectLocator {
   }
 }
 
-async function locateProject(cwd: string): Promise<ProjectLocation> {
+export async function locateProject(cwd: string): Promise<ProjectLocation> {
   const home = homedir();
   const reader = new SmallFileReader();
   for (const root of withParents(cwd).slice(0, LEVELS_UP_MAX)) {

@@ -83,8 +83,10 @@ const PATH = /^[^-].*(?:\/|\.[a-z]+(?:$|:))/;
 /** What is replaced in a path: all but its slashes, dots and extension. */
 const NAME_IN_PATH = /(?<=^|[/:])[^/:.][^/:]*?(?=(?:\.[a-z]+)?(?:$|[/:]))/g;
 
+export const withoutOutputFilters = (line: string): string => line.replace(OUTPUT_FILTER, '');
+
 function kindOf(line: string): string {
-  const words = line.replace(OUTPUT_FILTER, '').split(' ');
+  const words = withoutOutputFilters(line).split(' ');
   const blanked = words.map((word, at) => {
     const before = words[at - 1];
     if (before === undefined || DECIDES.test(`${words[at - 2] ?? ''} ${before}`)) return word;

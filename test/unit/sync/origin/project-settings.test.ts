@@ -17,7 +17,7 @@ const DEFAULTS = {
   classes: { heavy: [], bound: [] },
   prepare: { run: null, inputs: [], makes: [] },
   route: {},
-  split: { auto: false, independent: false, list: null, run: null, junit: null, command: null },
+  split: { independent: false, list: null, run: null, junit: null, command: null },
   ship: { ignored: [], include: [], exclude: [], git: true },
 };
 
