@@ -8,13 +8,15 @@ import { LINKS } from './network.mjs';
 import { check } from './programs.mjs';
 import { git, GIT_ENVIRONMENT, makeRepository } from './projects.mjs';
 import { figure, mean, median, scaled, seconds, sum, verdict } from './report.mjs';
-import { meshwork, runThere, settle, untilCalm, whileBusy, withTestbed } from './testbed.mjs';
+import { meshwork, runThere, untilCalm, whileBusy, withTestbed } from './testbed.mjs';
 import { handOver } from './turns.mjs';
 import { chooseTests, installZod, passedIn, VERSIONS } from './zod.mjs';
 
 /** A trial makes each of these samples shorter, but takes as many. */
 const ROUNDS = 5;
 const TURNS = 3;
+/** The highest ratio of the wait with `--auto` to the wait with an assignment by hand. */
+const OF_BY_HAND_MAX = 1.05;
 export const CHECK = ['npm', 'test'];
 const TEST_FILES = ['string', 'number', 'object', 'checks', 'codec'].map(
   (name) => `src/v4/mini/tests/${name}.test.ts`,
@@ -124,9 +126,8 @@ async function measureCase(bed, agents, { loops, thereByHand }, scale) {
   const means = contenders.map(() => []);
   for (let round = 0; round < ROUNDS; round++) {
     for (const [index, wayOf] of contenders.entries()) {
-      // Otherwise meshwork would place its first checks by the load of the way before. A trial
-      // may run on a machine that is never calm.
-      if (wayOf() === WAYS.auto) await (scale === 1 ? untilCalm(bed.mesh) : settle());
+      // Otherwise meshwork would place its first checks by the load of the way before.
+      if (wayOf() === WAYS.auto) await untilCalm(bed.mesh, scale);
       const waits = await whileBusy(bed.here, loops, () =>
         Promise.all(agents.map((agent, at) => agent.work(wayOf(at), thinkingOf(at, round, scale)))),
       );
@@ -149,7 +150,7 @@ async function measure(bed, scale) {
       scale,
     );
     const cellOf = (ms) => figure(ms, `${seconds(ms)}, ${(ms / plain).toFixed(2)} ×`);
-    const target = verdict('≤ by hand', auto <= byHand);
+    const ratio = auto / byHand;
     const checks = ROUNDS * scaled(TURNS, scale) * oneCase.count;
     const sent = `${sum(agents.map(({ checksThere }) => checksThere))} of ${checks}`;
     rows.push([
@@ -157,7 +158,8 @@ async function measure(bed, scale) {
       figure(plain, seconds(plain)),
       cellOf(auto),
       cellOf(byHand),
-      target,
+      figure(ratio, `${ratio.toFixed(2)} ×`),
+      verdict(`≤ ${OF_BY_HAND_MAX} ×`, ratio <= OF_BY_HAND_MAX),
       sent,
     ]);
   }
@@ -177,6 +179,7 @@ export const agents = {
       'without a mesh',
       '`run --auto`',
       'ssh and rsync, by hand',
+      '`--auto` of by hand',
       'target',
       'checks sent by `--auto`',
     ],

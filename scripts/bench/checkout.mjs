@@ -14,9 +14,12 @@ const COMMAND = `tail -n 1 ${EDITED}`;
 /** The `*` leaves out caches such as `.vite`, which are not sent. */
 const COUNT_DEPENDENCIES = 'find node_modules/* -type f | wc -l';
 
+export const countDependencies = async ({ here }, cwd) =>
+  Number(await here.run(['sh', '-c', COUNT_DEPENDENCIES], { cwd }));
+
 /** As after an install, the files of the dependencies have new times. */
-async function install({ here }, root) {
-  const dependencies = realpathSync(join(CHECKOUT, 'node_modules'));
+async function install({ here }, root, installedIn = CHECKOUT) {
+  const dependencies = realpathSync(join(installedIn, 'node_modules'));
   await here.run(['cp', '-R', dependencies, join(root, 'node_modules')]);
   writeFileSync(join(root, 'Makefile'), 'package.json:\n\tfalse\n');
   return root;
@@ -36,7 +39,7 @@ export async function addWorkTree(bed, project, name) {
     cwd: project,
     env: GIT_ENVIRONMENT,
   });
-  return install(bed, root);
+  return install(bed, root, project);
 }
 
 /**
@@ -52,16 +55,16 @@ export async function bySsh({ here, ssh }, cwd, line, similarProject) {
   return stdout;
 }
 
-/**
- * Gives each contender the same disk: nothing waits to be written, and the project's files are in
- * the page cache. Otherwise the first one would read them for the second.
- */
-function onSettledDisk({ here }, rootOf, contenders) {
-  const line = 'sync && find . -type f -exec cat {} + > /dev/null';
+/** Afterwards nothing waits to be written, and the project's files are in the page cache. */
+export const settleDisk = ({ here }, root) =>
+  here.run(['sh', '-c', 'sync && find . -type f -exec cat {} + > /dev/null'], { cwd: root });
+
+/** Gives each contender the same disk. Otherwise the first would read the files for the second. */
+export function onSettledDisk(bed, rootOf, contenders) {
   return contenders.map((contender) => ({
     ...contender,
     async prepare(round) {
-      await here.run(['sh', '-c', line], { cwd: rootOf(round) });
+      await settleDisk(bed, rootOf(round));
       await contender.prepare(round);
     },
   }));
@@ -74,10 +77,8 @@ function onSettledDisk({ here }, rootOf, contenders) {
 export async function checkDependenciesArrived(bed, root) {
   const { treeAt } = await loadSources('test/fixtures/tree-places.ts');
   const tree = treeAt({ home: bed.there.env.MESHWORK_HOME }, root);
-  const countIn = async (cwd) =>
-    Number(await bed.here.run(['sh', '-c', COUNT_DEPENDENCIES], { cwd }));
-  const here = await countIn(root);
-  const there = tree === null ? 0 : await countIn(tree);
+  const here = await countDependencies(bed, root);
+  const there = tree === null ? 0 : await countDependencies(bed, tree);
   check(here > 0 && there === here, `node_modules has ${here} files here, and ${there} there`);
 }
 
@@ -96,10 +97,11 @@ let edits = 0;
  * The two contenders for `inTurns`.
  * @param rootOf gives the project of a round
  * @param similarProject one that rsync has sent before, and from whose copy it takes what it can
+ * @param byOurs runs a line on the other node, and returns its output
  */
-export function editAndRun(bed, rootOf, similarProject) {
+export function editAndRun(bed, rootOf, similarProject, byOurs = byMeshwork) {
   const ways = [
-    (root) => byMeshwork(bed, root, COMMAND),
+    (root) => byOurs(bed, root, COMMAND),
     (root) => bySsh(bed, root, COMMAND, similarProject),
   ];
   return ways.map((runIn) => ({

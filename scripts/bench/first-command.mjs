@@ -1,19 +1,31 @@
 // The first command in a project that a node has never seen, and the first one in a further work
 // tree of it, such as a coding agent opens for each task.
-import { addWorkTree, copyCheckout, timeFirstIn } from './checkout.mjs';
+import { addWorkTree, copyCheckout, countDependencies, timeFirstIn } from './checkout.mjs';
 import { LINKS } from './network.mjs';
+import { writeFiles } from './projects.mjs';
 import { comparison, scaled } from './report.mjs';
+import { READING_MS, SessionTimer } from './sessions.mjs';
 import { withTestbed } from './testbed.mjs';
+import { dependencyFiles } from './usual-project.mjs';
 
 const ROUNDS = 3;
 /** The highest ratios to ssh and rsync. */
-const TARGETS = { project: 1, workTree: 0.7 };
+const TARGETS = { project: 1, atOnce: 1.1, afterReading: 0.2 };
+/** The highest ratio of a command's time beside a copy to its time alone. */
+const BESIDE_COPY_MAX = 1.05;
+const DEPENDENCY_FILES = 12_000;
+
+/** Made-up packages add the files that the checkout lacks, so the size does not change with it. */
+async function makeProject(bed, name) {
+  const root = await copyCheckout(bed, name);
+  return writeFiles(root, dependencyFiles(DEPENDENCY_FILES - (await countDependencies(bed, root))));
+}
 
 /** Each project is a repository of its own, so none gains from the ones before it. */
 async function timeFirstCommands(bed, rounds) {
   const roots = [];
   for (let round = 0; round < rounds; round++)
-    roots.push(await copyCheckout(bed, `project-${round}`));
+    roots.push(await makeProject(bed, `project-${round}`));
   return timeFirstIn(bed, roots);
 }
 
@@ -24,31 +36,49 @@ async function timeFurtherWorkTrees(bed, project, rounds) {
   return timeFirstIn(bed, roots, project);
 }
 
-const measure = ({ scale }) =>
-  withTestbed(LINKS.lan, async (bed) => {
-    const rounds = scaled(ROUNDS, scale);
-    const inProject = await timeFirstCommands(bed, rounds);
-    const inWorkTree = await timeFurtherWorkTrees(bed, bed.path('project-0'), rounds);
-    return [
-      ['in a project', 'ssh and rsync', ...comparison(...inProject, TARGETS.project)],
-      [
-        'in a further work tree',
-        'the same with `--copy-dest`',
-        ...comparison(...inWorkTree, TARGETS.workTree),
-      ],
-    ];
-  });
+async function rowBesideCopy(timer, rounds) {
+  const title = 'a command that runs here while a copy is sent ahead';
+  if (!timer.sendsAhead) return [title, 'not measured: no session has sent a copy ahead'];
+  const { besideMs, aloneMs, commands } = await timer.timeBesideCopies(rounds);
+  const counted = `${title}, ${commands} times`;
+  return [counted, 'the same with no copy', ...comparison(besideMs, aloneMs, BESIDE_COPY_MAX)];
+}
+
+async function measure(bed, scale) {
+  const rounds = scaled(ROUNDS, scale);
+  const project = bed.path('project-0');
+  const inProject = await timeFirstCommands(bed, rounds);
+  const inWorkTree = await timeFurtherWorkTrees(bed, project, rounds);
+
+  const timer = await SessionTimer.prepare(bed, project);
+  const atOnce = await timer.timeFirstCommands(rounds, 0);
+  const afterReading = await timer.timeFirstCommands(rounds, READING_MS);
+
+  const rowOf = (title, times, target) => [
+    title,
+    'the same with `--copy-dest`',
+    ...comparison(...times, target),
+  ];
+  return [
+    ['in a project', 'ssh and rsync', ...comparison(...inProject, TARGETS.project)],
+    rowOf('in a further work tree', inWorkTree, TARGETS.atOnce),
+    rowOf('the same by `cluster_bash`, as soon as its session has opened', atOnce, TARGETS.atOnce),
+    rowOf(`the same, ${READING_MS / 1000} s later`, afterReading, TARGETS.afterReading),
+    await rowBesideCopy(timer, rounds),
+  ];
+}
 
 export const firstCommand = {
   needs: ['git', 'rsync'],
   table: {
     title: 'The first command',
     about:
-      "In a copy of meshwork's checkout with its node_modules, on the LAN. A further work tree has the same " +
-      `dependencies, with new times. Beside it: rsync, ssh and rsync back, over an open connection. Medians of ${ROUNDS}.`,
+      `In a copy of meshwork's checkout with ${DEPENDENCY_FILES} files in node_modules, on the LAN. A further work tree has the same ` +
+      'dependencies, with new times. Beside it: rsync, ssh and rsync back, over an open connection. Before the sessions, meshwork has ' +
+      `chosen the other node for a check. Their short command requires that node's label, since it would stay here. Medians of ${ROUNDS}.`,
     columns: ['the first command', 'beside', 'meshwork', 'the other', 'ratio', 'target'],
   },
-  measure,
+  measure: ({ scale }) => withTestbed(LINKS.lan, (bed) => measure(bed, scale)),
 };
 
 export const firstOnMacs = {

@@ -1,7 +1,7 @@
 // Types into `meshwork shell` at a terminal.
 import { setTimeout as delay } from 'node:timers/promises';
-import { spawn } from '@lydell/node-pty';
 import { until } from './programs.mjs';
+import { startAtTerminal } from './terminal.mjs';
 import { meshwork } from './testbed.mjs';
 
 /** A fast typist's. */
@@ -9,11 +9,7 @@ const PAUSE_MS = 50;
 
 /** @returns for each key the milliseconds until the shell of the other node has shown it */
 export async function echoTimes({ here, path }, count) {
-  const [file, ...args] = [...here.prefix, ...meshwork('shell', '--no-sync', 'there')];
-  const env = Object.fromEntries(
-    Object.entries(here.env).filter(([, value]) => value !== undefined),
-  );
-  const terminal = spawn(file, args, { cols: 200, cwd: path(), env });
+  const terminal = startAtTerminal(here, meshwork('shell', '--no-sync', 'there'), path());
   let shown = '';
   let shownAtMs = 0;
   terminal.onData((text) => {

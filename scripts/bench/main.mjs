@@ -43,6 +43,7 @@ import { abandonTestbeds } from './testbed.mjs';
 import { pause, takingTurns, withEachBuild } from './turns.mjs';
 import { unequal } from './unequal.mjs';
 import { usualProject } from './usual-project.mjs';
+import { pytestSuite, vitestSuite } from './whole-suite.mjs';
 
 /**
  * Each part names its table, and the programs and folders that it needs. `measure(options)` returns
@@ -54,6 +55,8 @@ import { usualProject } from './usual-project.mjs';
 const ALONE = {
   agents,
   'test-first': testFirst,
+  'vitest-suite': vitestSuite,
+  'pytest-suite': pytestSuite,
   'idle-memory': idleMemory,
   'idle-mesh': idleMesh,
   'usual-project': usualProject,
@@ -139,7 +142,15 @@ function checkMachine(names) {
     spawnSync('/bin/sh', ['-c', `command -v ${name}`], { env: { PATH: SEARCH_PATH } }).status === 0;
   const isThere = (name) => (isAbsolute(name) ? existsSync(name) : isProgram(name));
   const missing = [...new Set(needed)].filter((name) => !isThere(name));
-  const packages = [...new Set(missing.map((name) => PACKAGES[name] ?? basename(name)))];
+  if (missing.join() === 'micromamba')
+    fail('micromamba not found. Install it from conda-forge, or give --skip pytest-suite');
+  const packages = [
+    ...new Set(
+      missing
+        .filter((name) => name !== 'micromamba')
+        .map((name) => PACKAGES[name] ?? basename(name)),
+    ),
+  ];
   if (missing.length > 0)
     fail(`${missing.join(', ')} not found. On Debian: apt-get install ${packages.join(' ')}`);
 }

@@ -8,6 +8,7 @@ export const sum = (values) => values.reduce((all, value) => all + value, 0);
 export const mean = (values) => sum(values) / values.length;
 /** A size or a number of repeats in a trial. */
 export const scaled = (whole, scale, least = 1) => Math.max(least, Math.round(whole * scale));
+export const everyNth = (items, nth) => items.filter((_, at) => at % Math.round(nth) === 0);
 
 export const milliseconds = (ms) => `${ms.toFixed(ms < 100 ? 1 : 0)} ms`;
 export const seconds = (ms) => `${(ms / 1000).toFixed(1)} s`;
@@ -22,15 +23,18 @@ const PERCENT = new Intl.NumberFormat('en', { style: 'percent', signDisplay: 'ex
 
 /**
  * Adds the other build's figure to each figure, and the change from that to this one. The other
- * build's row follows if there is no figure to compare.
+ * build's row follows if one of the two has no figure.
  */
 export function rowsBeside(rows, otherRows) {
   const isFigure = (cell) => cell?.value !== undefined;
   const cellBeside = (cell, other) =>
-    isFigure(cell) ? `${cell} (${other}; ${PERCENT.format(cell.value / other.value - 1)})` : cell;
+    isFigure(cell) && isFigure(other)
+      ? `${cell} (${other}; ${PERCENT.format(cell.value / other.value - 1)})`
+      : cell;
   return rows.flatMap((row, at) => {
     const other = otherRows[at];
-    if (!row.some(isFigure)) return [row, other.with(0, `the other build: ${other[0]}`)];
+    if (!row.some(isFigure) || !other.some(isFigure))
+      return [row, other.with(0, `the other build: ${other[0]}`)];
     return [row.map((cell, column) => cellBeside(cell, other[column]))];
   });
 }

@@ -1,7 +1,6 @@
 // An edit, a build there and the product here, in a project so small that only the link, the start
 // of programs and the machine's other processes count.
 import { mkdirSync } from 'node:fs';
-import { McpSession } from '../demo-mcp.mjs';
 import {
   byMeshwork,
   bySsh,
@@ -13,7 +12,7 @@ import {
 import { helper, LINKS, titleOf } from './network.mjs';
 import { check, inTurns } from './programs.mjs';
 import { comparison, scaled } from './report.mjs';
-import { meshwork, withTestbed } from './testbed.mjs';
+import { openSession, withTestbed } from './testbed.mjs';
 import { measuredBuild } from './turns.mjs';
 
 const ROUNDS = 15;
@@ -28,11 +27,9 @@ const TARGETS = {
   desktop: { mcp: 0.9, cli: 1.3 },
 };
 
-/** @returns a way to run a line in `root`, through a server that stays open as an agent's does */
-async function connectMcp({ here, programs }, root) {
-  const session = new McpSession();
-  programs.closeAtEnd(session);
-  await session.connect(here.env, root, [...here.prefix, ...meshwork('mcp')]);
+/** @returns a way to run a line in `root`, through an MCP server */
+async function connectMcp(bed, root) {
+  const session = await openSession(bed, root);
   return async (_bed, cwd, command) => {
     const result = await session.call('offload_to', { node_id: 'there', command, cwd });
     check(result.return_code === 0, `\`${command}\` by MCP gave ${JSON.stringify(result)}`);

@@ -1,12 +1,12 @@
 // Measures `run --split` with the tests that the zod package ships.
-import { cpSync, readdirSync, readFileSync } from 'node:fs';
+import { cpSync } from 'node:fs';
 import { join } from 'node:path';
 import { halveSpeed } from './half-speed.mjs';
 import { LINKS } from './network.mjs';
 import { check } from './programs.mjs';
-import { seconds, verdict } from './report.mjs';
+import { everyNth, seconds, verdict } from './report.mjs';
 import { meshwork, runThere, untilCalm, withTestbed } from './testbed.mjs';
-import { chooseTests, installZod, passedIn, VERSIONS } from './zod.mjs';
+import { chooseTests, installZod, passedIn, testFilesIn, VERSIONS } from './zod.mjs';
 
 /**
  * The targets hold for suites of this length. On a fast machine, the files are copied until it is
@@ -15,19 +15,11 @@ import { chooseTests, installZod, passedIn, VERSIONS } from './zod.mjs';
 const SUITE_MS_MIN = 60_000;
 const COPIES_MAX = 4;
 const TARGETS = { first: 0.65, later: 0.56, surprise: 0.85, halfSpeed: 0.74 };
-/** The package ships neither what these tests import nor the files of its repository. */
-const NEEDS_MORE = /from "(?:@|recheck|ts-morph|esbuild|node:(?:fs|path|url|v8|vm)|path)/;
 
 async function installSuite(programs, cwd, scale) {
   await installZod(programs, cwd);
   await programs.run(['git', 'init', '--quiet'], { cwd });
-  const all = readdirSync(join(cwd, 'src'), { recursive: true })
-    .map((path) => `src/${path}`)
-    .filter(
-      (path) =>
-        path.endsWith('.test.ts') && !NEEDS_MORE.test(readFileSync(join(cwd, path), 'utf8')),
-    );
-  const files = all.toSorted().filter((_, at) => at % Math.round(1 / scale) === 0);
+  const files = everyNth(testFilesIn(cwd), 1 / scale);
   const chosen = [];
   /**
    * Adds the files to the suite, from the second call on as copies.
@@ -73,7 +65,7 @@ async function measure({ here, there, path, programs, mesh }, scale) {
   };
   const bySplit = async (title, target) => {
     // A split run plans differently for a node that still reports the load of the run before.
-    await untilCalm(mesh);
+    await untilCalm(mesh, scale);
     const { stdout, code, ms } = await timed(
       here,
       ...meshwork('run', '--split', '--json', '--', 'npm', 'test'),

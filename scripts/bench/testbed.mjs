@@ -3,6 +3,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
+import { McpSession } from '../demo-mcp.mjs';
 import { loadSources } from '../load-sources.mjs';
 import { LoopbackMesh, signal } from '../loopback-mesh.mjs';
 import { helper, linkKind } from './network.mjs';
@@ -14,6 +15,17 @@ export const meshwork = (...words) => [process.execPath, measuredBuild().cliPath
 export const runThere = (...words) => meshwork('run', '--on', 'there', '--', ...words);
 export const probe = (...words) => [process.execPath, helper('probe.mjs'), ...words.map(String)];
 
+/** What a call of `cluster_bash` requires in order to run on the other node. */
+export const ONLY_THERE = ['label:host=there'];
+
+/** Starts an MCP server in `root`, which stays open as an agent's does. */
+export async function openSession({ here, programs }, root) {
+  const session = new McpSession();
+  programs.closeAtEnd(session);
+  await session.connect(here.env, root, [...here.prefix, ...meshwork('mcp')]);
+  return session;
+}
+
 const CALM_PERCENT = 15;
 /** Asking for the status loads the node's one core, and shows in its load for this long. */
 const SETTLE_MS = 2200;
@@ -21,10 +33,14 @@ const SETTLE_MS = 2200;
 /** Waits until the load of earlier work can have gone from a node's reports. */
 export const settle = () => delay(SETTLE_MS);
 
-/** Waits until no node reports the load of earlier work any more. */
-export const untilCalm = (mesh) =>
+/**
+ * Waits until no node reports the load of earlier work any more.
+ * @param scale is below 1 in a trial, which may run on a machine that is never calm
+ */
+export const untilCalm = (mesh, scale = 1) =>
   until('calm nodes', async () => {
     await settle();
+    if (scale < 1) return true;
     const { nodes } = await mesh.status('here');
     return nodes.every(({ cpu_percent: percent }) => percent < CALM_PERCENT);
   });
@@ -106,7 +122,8 @@ async function linkThroughRelay(mesh, portTo, { roundTripMs }) {
   }).finally(() => api.close());
 }
 
-async function build(mesh, programs, { slots = 'auto', mdns = false, isMac = false, ...link }) {
+async function build(mesh, programs, settings) {
+  const { slots = 'auto', mdns = false, isMac = false, env = {}, ...link } = settings;
   const path = (...parts) => join(mesh.folder, ...parts);
   const network = await linkKind().build(programs, link, mesh.folder);
   const config = `slots = ${JSON.stringify(slots)}\n`;
@@ -118,11 +135,11 @@ async function build(mesh, programs, { slots = 'auto', mdns = false, isMac = fal
       facts: { core_speed: 1000 },
       config,
       mdns,
-      environment: { ...ENVIRONMENT, ...ofSystem },
+      environment: { ...ENVIRONMENT, ...env, ...ofSystem, MESHWORK_LABELS: `host=${name}` },
     });
     return hostOf(programs, network[name], {
       cwd: mesh.folder,
-      env: { MESHWORK_HOME: path(name), ...ofSystem },
+      env: { MESHWORK_HOME: path(name), ...env, ...ofSystem },
     });
   };
   const here = await startHost('here');
@@ -144,8 +161,8 @@ async function build(mesh, programs, { slots = 'auto', mdns = false, isMac = fal
 /**
  * Calls `use` with a new testbed, and removes it afterwards.
  *
- * @param settings a link, and perhaps the `slots` of each node, whether it uses `mdns`, and whether
- *   it `isMac`
+ * @param settings a link, and perhaps the `slots` of each node, whether it uses `mdns`, whether it
+ *   `isMac`, and further variables in `env`
  */
 export const withTestbed = (settings, use) =>
   withMesh(async (mesh, programs) => use(await build(mesh, programs, settings)));

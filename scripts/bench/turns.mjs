@@ -34,9 +34,14 @@ export async function pause(ms) {
   await awaitTurn();
 }
 
-const builds = new AsyncLocalStorage({ defaultValue: { cliPath: CLI_PATH, buildCount: 1 } });
+const builds = new AsyncLocalStorage({
+  defaultValue: { cliPath: CLI_PATH, buildCount: 1, isOther: false },
+});
 
-/** The build of meshwork that the calling part measures, and how many builds take turns. */
+/**
+ * The build of meshwork that the calling part measures, how many builds take turns, and whether
+ * it `isOther`: the one that `--beside` names.
+ */
 export const measuredBuild = () => builds.getStore();
 
 /**
@@ -44,8 +49,8 @@ export const measuredBuild = () => builds.getStore();
  * @returns the result of each
  */
 export async function withEachBuild(cliPaths, work) {
-  const runs = cliPaths.map((cliPath) =>
-    builds.run({ cliPath, buildCount: cliPaths.length }, () => takingTurns(work)),
+  const runs = cliPaths.map((cliPath, at) =>
+    builds.run({ cliPath, buildCount: cliPaths.length, isOther: at > 0 }, () => takingTurns(work)),
   );
   // If one fails, the next part must still wait for the other.
   await Promise.allSettled(runs);

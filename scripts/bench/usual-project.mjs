@@ -33,7 +33,7 @@ for (let at = 0; at < Number(process.argv[2]); at++) {
 }
 `;
 
-function* dependencyFiles(count) {
+export function* dependencyFiles(count) {
   const texts = Array.from({ length: 1000 }, sourceText);
   for (let index = 0; index < count; index++) {
     const folder = Math.floor(index / FILES_PER_FOLDER);

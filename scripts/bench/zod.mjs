@@ -1,5 +1,5 @@
 // A real project to measure with: the sources and tests that the zod package ships, with vitest.
-import { cpSync, readFileSync } from 'node:fs';
+import { cpSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { CHECKOUT } from '../loopback-mesh.mjs';
 import { writeFiles } from './projects.mjs';
@@ -26,6 +26,17 @@ export async function installZod(programs, cwd) {
   await programs.run(['npm', 'install', '--no-audit', '--no-fund'], { cwd, env: process.env });
   cpSync(join(cwd, 'node_modules/zod/src'), join(cwd, 'src'), { recursive: true });
 }
+
+/** The package ships neither what these tests import nor the files of its repository. */
+const NEEDS_MORE = /from "(?:@|recheck|ts-morph|esbuild|node:(?:fs|path|url|v8|vm)|path)/;
+
+/** The test files that can run, in a fixed order. */
+export const testFilesIn = (cwd) =>
+  readdirSync(join(cwd, 'src'), { recursive: true })
+    .map((path) => `src/${path}`)
+    .filter((path) => path.endsWith('.test.ts'))
+    .filter((path) => !NEEDS_MORE.test(readFileSync(join(cwd, path), 'utf8')))
+    .toSorted();
 
 /** Makes `npm test` run these files. */
 export const chooseTests = (cwd, files) =>
