@@ -1,3 +1,4 @@
+/** This file imports plain JavaScript, so tsconfig.json leaves it out. */
 import { expect, it } from 'vitest';
 import { figure, rowsBeside } from '../../scripts/bench/report.mjs';
 
