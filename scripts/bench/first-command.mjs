@@ -38,33 +38,41 @@ async function timeFurtherWorkTrees(bed, project, rounds) {
 
 async function rowBesideCopy(timer, rounds) {
   const title = 'a command that runs here while a copy is sent ahead';
-  if (!timer.sendsAhead) return [title, 'not measured: no session has sent a copy ahead'];
+  if (!timer.sendsAhead) return [title, `not measured: ${timer.whyNoCopy()}`];
   const { besideMs, aloneMs, commands } = await timer.timeBesideCopies(rounds);
   const counted = `${title}, ${commands} times`;
   return [counted, 'the same with no copy', ...comparison(besideMs, aloneMs, BESIDE_COPY_MAX)];
 }
 
-async function measure(bed, scale) {
-  const rounds = scaled(ROUNDS, scale);
-  const project = bed.path('project-0');
+const inWorkTreeRow = (title, times, target) => [
+  title,
+  'ssh and rsync with `--copy-dest`',
+  ...comparison(...times, target),
+];
+
+async function measure(bed, rounds) {
   const inProject = await timeFirstCommands(bed, rounds);
-  const inWorkTree = await timeFurtherWorkTrees(bed, project, rounds);
-
-  const timer = await SessionTimer.prepare(bed, project);
-  const atOnce = await timer.timeFirstCommands(rounds, 0);
-  const afterReading = await timer.timeFirstCommands(rounds, READING_MS);
-
-  const rowOf = (title, times, target) => [
-    title,
-    'the same with `--copy-dest`',
-    ...comparison(...times, target),
-  ];
+  const inWorkTree = await timeFurtherWorkTrees(bed, bed.path('project-0'), rounds);
   return [
     ['in a project', 'ssh and rsync', ...comparison(...inProject, TARGETS.project)],
-    rowOf('in a further work tree', inWorkTree, TARGETS.atOnce),
-    rowOf('the same by `cluster_bash`, as soon as its session has opened', atOnce, TARGETS.atOnce),
-    rowOf(`the same, ${READING_MS / 1000} s later`, afterReading, TARGETS.afterReading),
-    await rowBesideCopy(timer, rounds),
+    inWorkTreeRow('in a further work tree', inWorkTree, TARGETS.atOnce),
+  ];
+}
+
+/** The rows that need a copy come first, since none is sent ahead to a disk that is getting full. */
+async function measureSessions(bed, rounds) {
+  const timer = await SessionTimer.prepare(bed, await makeProject(bed, 'project'));
+  const afterReading = await timer.timeFirstCommands(rounds, READING_MS);
+  const besideCopy = await rowBesideCopy(timer, rounds);
+  const atOnce = await timer.timeFirstCommands(rounds, 0);
+  return [
+    inWorkTreeRow(
+      `the first command, ${READING_MS / 1000} s after the session has opened`,
+      afterReading,
+      TARGETS.afterReading,
+    ),
+    inWorkTreeRow('the same at once', atOnce, TARGETS.atOnce),
+    besideCopy,
   ];
 }
 
@@ -74,11 +82,24 @@ export const firstCommand = {
     title: 'The first command',
     about:
       `In a copy of meshwork's checkout with ${DEPENDENCY_FILES} files in node_modules, on the LAN. A further work tree has the same ` +
-      'dependencies, with new times. Beside it: rsync, ssh and rsync back, over an open connection. Before the sessions, meshwork has ' +
-      `chosen the other node for a check. Their short command requires that node's label, since it would stay here. Medians of ${ROUNDS}.`,
+      `dependencies, with new times. Beside it: rsync, ssh and rsync back, over an open connection. Medians of ${ROUNDS}.`,
     columns: ['the first command', 'beside', 'meshwork', 'the other', 'ratio', 'target'],
   },
-  measure: ({ scale }) => withTestbed(LINKS.lan, (bed) => measure(bed, scale)),
+  measure: ({ scale }) => withTestbed(LINKS.lan, (bed) => measure(bed, scaled(ROUNDS, scale))),
+};
+
+export const sessions = {
+  needs: firstCommand.needs,
+  table: {
+    title: "An agent's session in a further work tree",
+    about:
+      `In work trees of meshwork's checkout with ${DEPENDENCY_FILES} files in node_modules, on the LAN. meshwork has chosen the other node ` +
+      "for a check before. The first command goes by `cluster_bash`, and requires that node's label, since so short a command would stay here. " +
+      `Beside it: rsync, ssh and rsync back, over an open connection. Medians of ${ROUNDS}.`,
+    columns: ['work', 'beside', 'meshwork', 'the other', 'ratio', 'target'],
+  },
+  measure: ({ scale }) =>
+    withTestbed(LINKS.lan, (bed) => measureSessions(bed, scaled(ROUNDS, scale))),
 };
 
 export const firstOnMacs = {

@@ -11,7 +11,7 @@
 //
 // It needs Linux and two cores. A missed target is only reported: it fails if it cannot measure, or
 // a command did not do its work. The other parts are measured all the same. Its files take up to
-// 6 GiB. They lie on a disk, as projects do: below /var/tmp, unless TMPDIR names another folder.
+// 7 GiB. They lie on a disk, as projects do: below /var/tmp, unless TMPDIR names another folder.
 import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { cpus, loadavg, release, tmpdir, totalmem } from 'node:os';
@@ -23,7 +23,7 @@ import { agents } from './agents.mjs';
 import { builds } from './builds.mjs';
 import { cluster } from './cluster.mjs';
 import { estimates } from './estimates.mjs';
-import { firstCommand, firstOnMacs } from './first-command.mjs';
+import { firstCommand, firstOnMacs, sessions } from './first-command.mjs';
 import { idleMemory } from './idle-memory.mjs';
 import { idleMesh } from './idle-mesh.mjs';
 import { firstSync, insert, unchanged } from './large-projects.mjs';
@@ -57,6 +57,7 @@ const ALONE = {
   'test-first': testFirst,
   'vitest-suite': vitestSuite,
   'pytest-suite': pytestSuite,
+  sessions,
   'idle-memory': idleMemory,
   'idle-mesh': idleMesh,
   'usual-project': usualProject,

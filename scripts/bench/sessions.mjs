@@ -1,14 +1,16 @@
 // An agent's session in a new work tree: what its first command takes, and what the copy that is
 // sent ahead of that costs a command that runs here meanwhile.
-import { readFileSync } from 'node:fs';
+import { readFileSync, rmSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
 import {
   addWorkTree,
+  bySsh,
   checkDependenciesArrived,
   editAndRun,
   onSettledDisk,
   settleDisk,
 } from './checkout.mjs';
+import { byMeshwork } from './daily-work.mjs';
 import { check, inTurns } from './programs.mjs';
 import { writeFiles } from './projects.mjs';
 import { mean, median, sum } from './report.mjs';
@@ -44,11 +46,14 @@ async function letMeshworkChoose(bed, project) {
   });
 }
 
-/** To read the log takes no time, in which a copy could work with no command beside it. */
-const wasSentAhead = ({ path }, root) =>
+const loggedLines = ({ path }, message) =>
   readFileSync(path('here', 'daemon.log'), 'utf8')
     .split('\n')
-    .some((line) => line.includes('project sent ahead') && line.includes(`"${root}"`));
+    .filter((line) => line.includes(message));
+
+/** It asks the log, since a copy would work with no command beside it while its files were counted. */
+const wasSentAhead = (bed, root) =>
+  loggedLines(bed, 'project sent ahead').some((line) => line.includes(`"${root}"`));
 
 export class SessionTimer {
   /** Whether a copy has been sent ahead of a first command. Older builds send none. */
@@ -60,12 +65,17 @@ export class SessionTimer {
     this.project = project;
   }
 
-  /** @param project one that both meshwork and rsync have sent before */
+  /** Gives the other node the project itself, by meshwork and by rsync. */
   static async prepare(bed, project) {
     writeFiles(project, [[CHECK_FILE, CHECK_TEXT]]);
+    for (const by of [byMeshwork, bySsh]) await by(bed, project, 'true');
     await letMeshworkChoose(bed, project);
     await handOver();
     return new SessionTimer(bed, project);
+  }
+
+  whyNoCopy() {
+    return loggedLines(this.bed, 'project not sent ahead').at(-1) ?? 'no copy has arrived ahead';
   }
 
   async #addWorkTree() {
@@ -97,9 +107,13 @@ export class SessionTimer {
       await checkDependenciesArrived(bed, root);
       await session.close();
     };
+    const verifyAndMakeRoom = (round, printed) => {
+      theirs.verify(round, printed);
+      rmSync(`${root}.copy`, { recursive: true });
+    };
     return inTurns({ rounds }, [
       { ...ours, prepare, verify },
-      ...onSettledDisk(bed, () => root, [theirs]),
+      ...onSettledDisk(bed, () => root, [{ ...theirs, verify: verifyAndMakeRoom }]),
     ]);
   }
 
