@@ -6,7 +6,7 @@ import { writeFiles } from './projects.mjs';
 import { comparison, scaled } from './report.mjs';
 import { READING_MS, SessionTimer } from './sessions.mjs';
 import { withTestbed } from './testbed.mjs';
-import { dependencyFiles } from './usual-project.mjs';
+import { dependencyFiles, makeApplication } from './usual-project.mjs';
 
 const ROUNDS = 3;
 /** The highest ratios to ssh and rsync. */
@@ -60,8 +60,13 @@ async function measure(bed, rounds) {
 }
 
 /** The rows that need a copy come first, since none is sent ahead to a disk that is getting full. */
-async function measureSessions(bed, rounds) {
-  const timer = await SessionTimer.prepare(bed, await makeProject(bed, 'project'));
+async function measureSessions(bed, scale) {
+  const rounds = scaled(ROUNDS, scale);
+  // The checkout can't be made smaller for a trial.
+  const project = await (scale === 1
+    ? makeProject(bed, 'project')
+    : makeApplication(bed, 'project', scale));
+  const timer = await SessionTimer.prepare(bed, project);
   const afterReading = await timer.timeFirstCommands(rounds, READING_MS);
   const besideCopy = await rowBesideCopy(timer, rounds);
   const atOnce = await timer.timeFirstCommands(rounds, 0);
@@ -98,8 +103,7 @@ export const sessions = {
       `Beside it: rsync, ssh and rsync back, over an open connection. Medians of ${ROUNDS}.`,
     columns: ['work', 'beside', 'meshwork', 'the other', 'ratio', 'target'],
   },
-  measure: ({ scale }) =>
-    withTestbed(LINKS.lan, (bed) => measureSessions(bed, scaled(ROUNDS, scale))),
+  measure: ({ scale }) => withTestbed(LINKS.lan, (bed) => measureSessions(bed, scale)),
 };
 
 export const firstOnMacs = {
