@@ -42,6 +42,7 @@ const NEEDS_ENVIRONMENT: ReadonlySet<ApiMethod> = new Set([
   'submit',
   'attach',
   'explain',
+  'send_ahead',
   'awaited_secrets',
   'comparison_terms',
   'node_differs',

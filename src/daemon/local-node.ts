@@ -236,6 +236,11 @@ export class LocalNode {
   #jobHandlers() {
     const { originJobs, jobs, ports, history } = this.#services;
     return {
+      send_ahead: async ({ template }, _signal, environment) => {
+        await history.loadProject(template.cwd);
+        originJobs.sendAhead(template, environment);
+        return {};
+      },
       submit: ({ spec }, streams, onEvent, parent, environment) => {
         this.#requireRoomForJob();
         // If the network has come back since the last check, the job must wait for the new links.

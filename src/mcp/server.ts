@@ -13,7 +13,8 @@ import { MeshError, messageOf } from '../util/index.ts';
 import { shownFolder } from '../platform/files/current-folder.ts';
 import { ensureDaemon, otherNodeHome } from '../client/daemon-control.ts';
 import { SeenEnds } from '../client/seen-ends.ts';
-import { sessionOf } from '../client/job-spec.ts';
+import { environmentOf, jobTemplateOf, sessionOf } from '../client/job-spec.ts';
+import { nullIfRefused } from '../client/run-reports.ts';
 import { answerClaude } from '../agents/claude-hook.ts';
 import { noteUnknown } from '../agents/hook-command.ts';
 import type { OwnProgram } from '../split/split-job.ts';
@@ -72,6 +73,11 @@ export async function runMcpServer(program: OwnProgram): Promise<number> {
   const projectDir = process.env['CLAUDE_PROJECT_DIR'] || null;
   const context = serverContextOf(program, projectDir ?? shownFolder());
   const callers = new Callers(process.env);
+  const announceSession = sessionAnnouncer(context);
+  const onRoots = (uris: Promise<readonly string[]>): void => {
+    context.directory.setClientRoots(uris);
+    announceSession();
+  };
   const served = await serveTools(toolsOf(context), {
     resources: new JobResources(context),
     hooks: hooksOfClaudeCode(program, callers),
@@ -79,12 +85,11 @@ export async function runMcpServer(program: OwnProgram): Promise<number> {
     callerOf: (meta) => callers.callerOf(meta),
     // Without CLAUDE_PROJECT_DIR the client is asked for its roots: editors start servers in the
     // home directory.
-    onRoots: projectDir === null ? (uris) => context.directory.setClientRoots(uris) : null,
+    onRoots: projectDir === null ? onRoots : null,
     warn,
   });
 
-  // Starts the daemon in the background, so that it runs when the first call comes.
-  context.connection.daemon().catch((error: unknown) => warn(messageOf(error)));
+  announceSession();
   await Promise.race([clientEnded, served.whenClosed]);
 
   await served.end(END_WAIT_MS_MAX);
@@ -95,6 +100,26 @@ export async function runMcpServer(program: OwnProgram): Promise<number> {
 }
 
 const warn = (text: string): void => void process.stderr.write(`meshwork: ${text}\n`);
+
+/**
+ * Returns a function that starts the daemon in the background, so that it runs when the first call
+ * comes. It also names the project, which may then be sent ahead while the agent reads.
+ */
+function sessionAnnouncer({ connection, directory, env }: ServerContext): () => void {
+  let announcedCwd: string | null = null;
+  const announce = async (): Promise<void> => {
+    const { api } = await connection.daemon();
+    const cwd = await directory.project();
+    if (cwd === announcedCwd) return;
+    announcedCwd = cwd;
+
+    const variables = environmentOf([], env, 'env');
+    const template = jobTemplateOf({ cwd, ...variables, submitter: 'mcp', requires: {}, sync: {} });
+    // A server inside a job is refused, and loses nothing by that.
+    await api.call('send_ahead', { template }).catch(nullIfRefused);
+  };
+  return () => void announce().catch((error: unknown) => warn(messageOf(error)));
+}
 
 function serverContextOf(program: OwnProgram, ownDirectory: string): ServerContext {
   setHomeOfOutput(program.home.path);

@@ -515,6 +515,7 @@ export interface ApiResults {
     /** The whole id. */
     readonly job: string;
   };
+  readonly send_ahead: Record<string, never>;
   readonly run_in_place: { readonly notices: readonly string[] };
   readonly comparison_terms: {
     /** Why the command can't be compared; null if it can. */

@@ -74,6 +74,8 @@ export const apiRequestSchema = z.discriminatedUnion('method', [
   request('environment', { variables: clientEnvironmentSchema }),
   request('submit', submitParamsSchema.shape),
   request('explain', { spec: jobSpecSchema }),
+  /** Reports that an agent's session has begun, whose jobs will be like this. Is answered at once. */
+  request('send_ahead', { template: jobSpecSchema.omit({ command: true }) }),
   /** Asks whether a job would be refused for undecided secrets. No other node is asked. */
   request('awaited_secrets', { spec: jobSpecSchema }),
   /**

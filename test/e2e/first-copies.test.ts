@@ -1,10 +1,16 @@
-/** A node that loses a command only because it lacks the project is sent that project meanwhile. */
+/**
+ * A node that loses a command only because it lacks the project is sent that project meanwhile. So
+ * is the last node of a repository, when an agent's session begins in another of its work trees.
+ */
 import { readFileSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import type { RunObject } from '../../src/client/types.ts';
 import type { ExplainReport } from '../../src/protocol/control-reports.ts';
+import { gitEnvironment, gitRunner } from '../fixtures/git-repositories.ts';
+import { McpSession } from '../fixtures/mcp-client.ts';
 import { TestMesh, type TestNode } from '../fixtures/nodes.ts';
+import { writeTree } from '../fixtures/temporary-folder.ts';
 import { until } from '../fixtures/until.ts';
 
 /** By its cores, tower would end a new build 4 s sooner. This much makes that a tie, which desk wins. */
@@ -66,4 +72,44 @@ it('a node that would refuse the command gets no copy', async () => {
 
   expect(await logLineAbout(cwd, 'project not sent ahead')).toContain('exec.deny');
   expect(await tower().must(['workspaces'])).not.toContain('denied');
+});
+
+describe('a session in a new work tree of a repository that was offloaded', () => {
+  let main: string;
+  const git = (...args: string[]): string => gitRunner(gitEnvironment(mesh.root))(main, ...args);
+
+  beforeAll(async () => {
+    main = mesh.folder('repository');
+    writeFileSync(join(main, 'Makefile'), 'test:\n\t@true\n');
+    git('init');
+    git('add', '.');
+    git('commit', '-m', 'Begin');
+    expect(await run(main, 'make test')).toMatchObject({ executed_on: 'tower' });
+  });
+
+  async function openSession(name: string, files: Record<string, string> = {}): Promise<string> {
+    const root = join(mesh.folder('work-trees'), name);
+    git('worktree', 'add', root);
+    writeTree(root, files);
+    const session = await McpSession.start(desk().home, root);
+    onTestFinished(() => session.close());
+    return root;
+  }
+
+  it('has its files sent to the last node, also after a restart', async () => {
+    await desk().down();
+    await desk().up();
+    const cwd = await openSession('warm');
+
+    expect(await logLineAbout(cwd, 'project sent ahead')).toContain('tower');
+    expect(await desk().must(['workspaces', 'check'], { cwd })).toContain('no difference');
+  });
+
+  it.each([
+    { name: 'undecided', files: { '.env': 'API_TOKEN=made-up\n' } },
+    { name: 'kept-here', files: { '.meshwork.toml': '[classes]\nbound = ["make test"]\n' } },
+  ])('sends nothing if the command would stay ($name)', async ({ name, files }) => {
+    const cwd = await openSession(name, files);
+    expect(await logLineAbout(cwd, 'project not sent ahead')).toContain('would not go there');
+  });
 });

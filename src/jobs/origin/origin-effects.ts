@@ -8,6 +8,7 @@ import { addResultNotice, dropAttempt } from './active-job.ts';
 import { attachAttempt, startAttempt } from './attempt-start.ts';
 import { announceNotice, type ClientState } from './client-answers.ts';
 import type { SharedStateWithEnds } from './origin-ends.ts';
+import { sendAheadOfJob } from './send-ahead.ts';
 import { endAsLost, type SharedState } from './shared-state.ts';
 import { NO_OUTPUT } from './origin-streams.ts';
 import { sendToExecutor } from './outgoing-messages.ts';
@@ -39,7 +40,7 @@ export function carryOutEffect(shared: SharedStateWithEnds, effect: OriginEffect
     case 'sync_abort':
       return shared.projects.sync.abort(effect);
     case 'send_ahead':
-      return sendProjectAhead(shared, effect);
+      return sendAheadOfJob(shared, effect.job, effect.copies);
     case 'start':
       announceWhyPlacedAgain(shared, effect.job);
       return startAttempt(shared, effect);
@@ -105,18 +106,6 @@ function beginSendingFiles(shared: SharedState, { job, attempt, place }: EffectO
     { ...active.spec, env },
     active.environment ?? {},
   );
-}
-
-function sendProjectAhead(shared: SharedState, { job, copies }: EffectOf<'send_ahead'>): void {
-  const active = shared.jobs.get(job);
-  if (active === undefined) return;
-
-  const targets = copies.map(({ node, name, reserve }) => ({
-    node,
-    name,
-    requestLease: (signal: AbortSignal) => shared.copyLeases.request(node, reserve, signal),
-  }));
-  void shared.projects.firstCopies.send(job, active.spec, targets);
 }
 
 function onLinkLost({ jobs }: SharedState, job: JobId): void {

@@ -62,6 +62,7 @@ import { resumedRecordOf } from './records/job-records.ts';
 import { StepTimes } from './records/job-trace.ts';
 import { withoutApplyAdvice } from './records/record-notices.ts';
 import { OriginRestore } from './restore-jobs.ts';
+import { sendAheadOfSession } from './send-ahead.ts';
 
 const WAITS_MAX = 4096;
 
@@ -331,6 +332,11 @@ export class OriginService {
     const active = this.#jobs.get(job);
     if (active !== undefined) active.stopSignal = signal;
     return active !== undefined;
+  }
+
+  /** Sends a new session's work tree to the node that its commands are likely to get. */
+  sendAhead(template: Omit<JobSpec, 'command'>, environment: ClientEnvironment | null): void {
+    void sendAheadOfSession(this.#shared, newJobId(), template, environment);
   }
 
   // Records of jobs, including ended ones that are still kept.

@@ -60,7 +60,7 @@ export class WorkingDirectory {
    */
   async resolve(cwd: string | undefined, asker: Asker): Promise<string> {
     const clientRoots = await this.#clientRoots;
-    const project = await this.#project();
+    const project = await this.project();
     const callersDir = await this.#directoryAt(asker.caller.place);
     if (cwd === undefined) return defaultFolder(callersDir ?? project, asker);
     if (!isAbsolute(cwd))
@@ -108,11 +108,11 @@ export class WorkingDirectory {
 
   /** Where a call without `cwd` is expected, without asking whether it may run there. */
   async usualFolder({ caller }: Asker): Promise<string> {
-    return (await this.#directoryAt(caller.place)) ?? this.#project();
+    return (await this.#directoryAt(caller.place)) ?? this.project();
   }
 
   /** With several roots it is unclear which is the project, so the server's directory is used. */
-  async #project(): Promise<string> {
+  async project(): Promise<string> {
     const clientRoots = await this.#clientRoots;
     const onlyRoot = clientRoots.length === 1 ? clientRoots[0] : undefined;
     return onlyRoot ?? this.#serverDir;

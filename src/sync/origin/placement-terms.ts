@@ -83,7 +83,7 @@ export function placementTermsOf(facts: PlacementFacts): WorkspaceTerms {
     refusedBy: (node) => refusalOfDependencies(facts, node) ?? refusalOfOldProgram(facts, node),
     lockAdvice: scanned.installPlan.ok ? undefined : scanned.installPlan.error.lockAdvice,
     bytesTo: (node) => transferTo(facts, node).bytes + dependencyBytesTo(facts, node),
-    lacksCopy: (node) => lacksCopy(scanned, node),
+    lacksCopy: (node) => lacksSources(scanned, node) || dependencyBytesTo(facts, node) > 0,
     whyAvoided: (node, hasNeededBuild = false) =>
       hasNeededBuild
         ? whyAvoided(facts, node)
@@ -139,7 +139,7 @@ function costsOf({ survey, nodesWithTree }: JobProject, node: NodeId): SendCosts
 }
 
 /** The costs decide, since a node stays among those with a tree after that tree has expired. */
-const lacksCopy = (scanned: JobProject, node: NodeId): boolean =>
+const lacksSources = (scanned: JobProject, node: NodeId): boolean =>
   costsOf(scanned, node).withBuilds.bytes === scanned.survey.costsWithoutTree.withBuilds.bytes;
 
 function transferTo({ scanned, placeDifference }: PlacementFacts, node: NodeId): SendCost {

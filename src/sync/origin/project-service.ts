@@ -219,15 +219,22 @@ export class ProjectService {
   async rescanIfOld(job: JobId, spec: JobSpec): Promise<Result<JobProject, ScanRefusal> | null> {
     const lastScanned = this.#jobs.get(job);
     if (lastScanned === undefined) return null;
+    const scanned = await this.renewedIfOld(lastScanned, spec);
+    if (scanned.ok && scanned.value !== lastScanned) this.#jobs.set(job, scanned.value);
+    return scanned;
+  }
+
+  /** Like `rescanIfOld`, for a project whose job may have been forgotten. */
+  async renewedIfOld(
+    lastScanned: JobProject,
+    spec: JobSpec,
+  ): Promise<Result<JobProject, ScanRefusal>> {
     const outdatedUntilMs = this.#outdatedUntilMs(lastScanned);
     if (lastScanned.scannedAtMs > outdatedUntilMs) return ok(lastScanned);
 
     const settings = await settingsOf(lastScanned.project);
     const scanned = await this.#scanProject({ ...lastScanned, settings }, spec, outdatedUntilMs);
-    if (scanned.ok) {
-      this.#jobs.set(job, scanned.value);
-      return scanned;
-    }
+    if (scanned.ok) return scanned;
 
     // The first scan accepted the dependencies, so `needs_prepare` means a change since then.
     const { code, message } = scanned.error;

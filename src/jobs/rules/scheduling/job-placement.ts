@@ -9,11 +9,10 @@ export type Impossible = Extract<Placement, { kind: 'impossible' }>;
 
 export function placementOf(
   shared: OriginState,
-  job: OriginJob,
+  { submission, refusals }: Pick<OriginJob, 'submission' | 'refusals'>,
   nodes: readonly Candidate[],
 ): Placement {
   const { rules, random, historyOf } = shared.options;
-  const { submission, refusals } = job;
   return place(submission.placement, {
     nodes,
     unseen: shared.unseen(),

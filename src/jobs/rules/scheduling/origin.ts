@@ -6,10 +6,11 @@ import { CHANGES_WAIT_MS, LINK_CLOSED_MS_MAX } from '../../../protocol/timings.t
 import { AttemptWatch } from './attempt-watch.ts';
 import { AwayLimits } from './away-limits.ts';
 import type { Candidate, UnseenMember } from './candidate.ts';
-import { countStrandedBy, type Impossible } from './job-placement.ts';
+import { countStrandedBy, type Impossible, placementOf } from './job-placement.ts';
 import { assessNode, reasonsOf } from './node-objections.ts';
-import type { JobStatus, OriginEffect, OriginInput } from './origin-job.ts';
+import type { JobStatus, OriginEffect, OriginInput, Submission } from './origin-job.ts';
 import { OriginState, type OriginOptions } from './origin-state.ts';
+import type { Placement } from './placement.ts';
 import { QueueWatch } from './queue-watch.ts';
 import { type AwayForecast, ReachWatch } from './reach-watch.ts';
 import { withSample } from './run-load.ts';
@@ -106,6 +107,12 @@ export class Origin {
     const self = nodes.find(({ isSelf }) => isSelf);
     if (self === undefined) return false;
     return reasonsOf(assessNode(self, self, request, { nodes, rules, random })).length === 0;
+  }
+
+  /** Where a command would go that is no job. No node is asked. */
+  placementOf(submission: Submission): Placement {
+    const refusals = new Map(submission.leftOut);
+    return placementOf(this.#shared, { submission, refusals }, this.candidates());
   }
 
   statusOf(job: JobId, nowMs: number): JobStatus | null {

@@ -3,7 +3,8 @@ import { isUserPlaced } from '../../../commands/rules/placement-request.ts';
 import { NESTING_MAX } from '../../../protocol/jobs/job-spec.ts';
 import { type JobReserve, TOOL_CHARS_MAX, TOOLS_WANTED_MAX } from '../../../protocol/jobs/jobs.ts';
 import type { JobId } from '../../../util/index.ts';
-import type { Submission } from './origin-job.ts';
+import type { CopyRequest, Submission } from './origin-job.ts';
+import type { RankedCandidate } from './placement.ts';
 
 export const sendsProject = ({ placement }: Submission, isSelf: boolean): boolean =>
   placement.workspace !== undefined && !isSelf;
@@ -68,6 +69,12 @@ export function reserveForCopy(
   const requires = { ...reserve.requires, cpus: null, memory_bytes: null };
   return { ...reserve, requires, slotless: true };
 }
+
+export const copyRequestOf = (submission: Submission, ranked: RankedCandidate): CopyRequest => ({
+  node: ranked.id,
+  name: ranked.name,
+  reserve: reserveForCopy(submission, ranked),
+});
 
 /**
  * The programs that the executor must have. If the user named the executor, those missing here too

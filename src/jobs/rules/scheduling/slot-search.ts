@@ -9,7 +9,7 @@ import type { CopyRequest } from './origin-job.ts';
 import type { OriginState } from './origin-state.ts';
 import type { RankedCandidate } from './placement.ts';
 import type { QueueWatch } from './queue-watch.ts';
-import { reserveForCopy } from './reserve-message.ts';
+import { copyRequestOf } from './reserve-message.ts';
 import type { ReservingState, SlotExchange } from './slot-exchange.ts';
 
 /** How many nodes are asked in a row before a job goes back to the queue. */
@@ -260,9 +260,5 @@ function copyRequestsOf(job: OriginJob, nodes: readonly RankedCandidate[]): Copy
   const { isOfBatch, parent } = termsOf(job);
   if (isOfBatch === true || parent !== null) return [];
 
-  return nodes.map((ranked) => ({
-    node: ranked.id,
-    name: ranked.name,
-    reserve: reserveForCopy(job.submission, ranked),
-  }));
+  return nodes.map((ranked) => copyRequestOf(job.submission, ranked));
 }

@@ -1,7 +1,7 @@
-// Sends a node its first copy of a project, while a command runs here only because that copy is
-// missing. These are the steps of a job's start, up to the round that fills the tree. Then the tree
-// is closed, so nothing is installed or run. Nobody waits for such a copy: it rests while commands
-// run here, and stops when a command needs a round. A later copy or job goes on from there.
+// Sends a node its first copy of a project, before a command needs it there. These are the steps of
+// a job's start, up to the round that fills the tree. Then the tree is closed, so nothing is
+// installed or run. Nobody waits for such a copy: it rests while commands run here, stops when a
+// command needs a round, and goes on from there afterwards.
 import {
   attemptKey,
   err,
@@ -10,7 +10,6 @@ import {
   MS_PER_SECOND,
   type NodeId,
   ok,
-  RecentMap,
   type Result,
 } from '../../../util/index.ts';
 import { nowMs } from '../../../platform/machine-loop.ts';
@@ -19,12 +18,10 @@ import { Pending } from '../../../platform/pending-requests.ts';
 import type { JobSpec } from '../../../protocol/jobs/job-spec.ts';
 import { SHARED_TREE } from '../../../protocol/sync/tree-session.ts';
 import { SYNC_SILENCE_MS } from '../../../protocol/timings.ts';
-import type { LeaseKey } from '../../rules/sync-events.ts';
 import type { TreeLink } from '../../thread/tree-channel.ts';
-import { dependenciesTo, type JobProject, linkedRepositoryOf } from '../job-project.ts';
+import { dependenciesTo, linkedRepositoryOf } from '../job-project.ts';
 import { fullQuotaNotice } from '../full-quotas.ts';
 import { reportRemovedAhead } from '../removed-work-trees.ts';
-import { TREES_MAX } from '../round-records.ts';
 import { projectKeyOf } from '../tree-jobs.ts';
 import { unlessGivenUp } from '../unless-given-up.ts';
 import type {
@@ -35,26 +32,13 @@ import type {
   TreeGrant,
 } from './start-types.ts';
 import { asGranted, needsPrivateTree, treeMessageOf, treeTermsOf } from './tree-request.ts';
+import { type CopyTarget, WantedCopies, type WantedCopy } from './wanted-copies.ts';
 
-/** A node gets no further try of a project for this long. The wait grows by the factor each time. */
-export const FIRST_WAIT_MS = 60 * MS_PER_SECOND;
-export const WAIT_FACTOR = 4;
+/** How often a copy that has to give way looks whether it may go on. */
+export const RESUME_MS = MS_PER_SECOND;
 /** While commands run here, the copy goes on only in the first WORK_MS of each PERIOD_MS. */
 export const WORK_MS = 100;
 export const PERIOD_MS = 400;
-
-export interface CopyLease {
-  readonly key: LeaseKey;
-  readonly release: () => void;
-}
-
-/** A node that would have got the command if it had the project. */
-interface CopyTarget {
-  readonly node: NodeId;
-  readonly name: string;
-  /** The error says why the node grants none. */
-  readonly requestLease: (signal: AbortSignal) => Promise<Result<CopyLease, string>>;
-}
 
 interface FirstCopiesOptions extends Pick<
   JobStartsOptions,
@@ -72,47 +56,38 @@ interface FirstCopiesOptions extends Pick<
   readonly isRunningCommands: () => boolean;
 }
 
-interface Copy extends CopyTarget {
-  /** The job that has stayed here. */
-  readonly job: JobId;
-  readonly spec: JobSpec;
-  readonly scanned: JobProject;
+/** One try to send a wanted copy. */
+interface Copy extends WantedCopy {
   readonly link: TreeLink;
   /** Is aborted when the copy has to give way. */
   readonly signal: AbortSignal;
 }
 
-/** When a project may be sent to a node again, by the monotonic clock. */
-interface Wait {
-  readonly lastsMs: number;
-  readonly untilMs: number;
-}
-
 export class FirstCopies {
   readonly #options: FirstCopiesOptions;
-  readonly #waits = new RecentMap<string, Wait>(TREES_MAX);
+  readonly #wanted = new WantedCopies();
   /** By the id of each open request for a tree, the node that was asked. */
   readonly #grants = new Pending<JobId, Result<TreeGrant, string>, NodeId>();
   #isSending = false;
+  #resumeTimer: NodeJS.Timeout | undefined;
 
   constructor(options: FirstCopiesOptions) {
     this.#options = options;
   }
 
   /**
-   * Sends the job's project to the first of these nodes that may get it now, if any. A node sends
-   * one copy at a time. Never rejects: the outcome goes to the log.
+   * Has the job's project sent to the first of these nodes that may get it, if any. The job may be
+   * forgotten right after this call. Never rejects: the outcome goes to the log.
    */
   async send(job: JobId, spec: JobSpec, targets: readonly CopyTarget[]): Promise<void> {
-    const copy = this.#chooseCopy(job, spec, targets);
-    if (copy === null) return this.#tellOfFullQuotas(job, targets);
-
-    void reportRemovedAhead(copy.node, this.#options.registry, this.#options);
-    this.#isSending = true;
-    const sent = await this.#sendUnderLease(copy).catch((error: unknown) => err(messageOf(error)));
-    this.#isSending = false;
-
-    this.#conclude(copy, sent);
+    const { config, projects, link } = this.#options;
+    const scanned = projects.scannedFor(job);
+    if (config.sync.send_ahead && scanned !== null && !needsPrivateTree({ spec }, scanned)) {
+      const linked = targets.filter(({ node }) => link(node) !== null);
+      const wanted = { spec, scanned, wantedAtMs: nowMs() };
+      this.#wanted.addOneOf(linked.map((target) => ({ ...target, ...wanted })));
+      await this.#sendWanted();
+    }
     this.#tellOfFullQuotas(job, targets);
   }
 
@@ -128,24 +103,40 @@ export class FirstCopies {
     if (message.t === 'ws.failed') this.#grants.settle(message.job, err(message.message));
   }
 
-  #chooseCopy(job: JobId, spec: JobSpec, targets: readonly CopyTarget[]): Copy | null {
-    const { config, projects, rounds, jobs, link: linkTo } = this.#options;
-    const { signal } = rounds.rightOfWay;
-    if (!config.sync.send_ahead || this.#isSending || signal.aborted) return null;
+  /** Sends one copy after the other, until none is left or they have to give way. */
+  async #sendWanted(): Promise<void> {
+    if (this.#isSending) return;
+    clearTimeout(this.#resumeTimer);
 
-    const scanned = projects.scannedFor(job);
-    if (scanned === null || needsPrivateTree({ spec }, scanned)) return null;
-    // A project has one round at a time, and jobs in its other trees need one every second.
-    if (jobs.all.some((other) => projectKeyOf(other) === scanned.project.key)) return null;
-
-    for (const target of targets) {
-      const link = linkTo(target.node);
-      if (link === null) continue;
-      const copy = { ...target, job, spec, scanned, link, signal };
-      const waitsUntilMs = this.#waits.get(waitKeyOf(copy))?.untilMs ?? 0;
-      if (waitsUntilMs <= nowMs()) return copy;
+    this.#isSending = true;
+    const { signal } = this.#options.rounds.rightOfWay;
+    while (!signal.aborted) {
+      const wanted = this.#wanted.current().find((one) => !this.#hasJobsElsewhere(one));
+      if (wanted === undefined) break;
+      const sent = await this.#try(wanted, signal).catch((error: unknown) => err(messageOf(error)));
+      this.#conclude(wanted, sent, signal);
     }
-    return null;
+    this.#isSending = false;
+
+    if (this.#wanted.current().length > 0)
+      this.#resumeTimer = setTimeout(() => void this.#sendWanted(), RESUME_MS).unref();
+  }
+
+  /** A project has one round at a time, and jobs in its trees need one every second. */
+  #hasJobsElsewhere({ scanned }: WantedCopy): boolean {
+    return this.#options.jobs.all.some((job) => projectKeyOf(job) === scanned.project.key);
+  }
+
+  async #try(wanted: WantedCopy, signal: AbortSignal): Promise<Result<SentFiles, string>> {
+    const { projects, registry, link: linkTo } = this.#options;
+    const scanned = await projects.renewedIfOld(wanted.scanned, wanted.spec);
+    if (!scanned.ok) return err(scanned.error.message);
+    if (scanned.value.survey.undecided.length > 0) return err('a secret file is undecided');
+    const link = linkTo(wanted.node);
+    if (link === null) return err('the link is down');
+
+    void reportRemovedAhead(wanted.node, registry, this.#options);
+    return this.#sendUnderLease({ ...wanted, scanned: scanned.value, link, signal });
   }
 
   async #sendUnderLease(copy: Copy): Promise<Result<SentFiles, string>> {
@@ -213,21 +204,19 @@ export class FirstCopies {
     return answer;
   }
 
-  /** A copy that has given way was no try, so the next command that stays here resumes it. */
-  #conclude(copy: Copy, sent: Result<SentFiles, string>): void {
+  #conclude(copy: WantedCopy, sent: Result<SentFiles, string>, signal: AbortSignal): void {
     const { log, registry } = this.#options;
     const { project, survey } = copy.scanned;
-    const about = { job: copy.job, project: project.root, node: copy.name };
-    if (!sent.ok && copy.signal.aborted) return log.info('sending ahead has given way', about);
-
-    const earlier = this.#waits.get(waitKeyOf(copy));
-    const lastsMs = earlier === undefined ? FIRST_WAIT_MS : earlier.lastsMs * WAIT_FACTOR;
-    this.#waits.set(waitKeyOf(copy), { lastsMs, untilMs: nowMs() + lastsMs });
-    if (!sent.ok) return log.info('project not sent ahead', { ...about, why: sent.error });
-
-    registry.noteSent(project, copy.node, linkedRepositoryOf(survey));
-    log.info('project sent ahead', { ...about, ...sent.value });
+    const about = { project: project.root, node: copy.name };
+    if (sent.ok) {
+      this.#wanted.noteArrived(copy);
+      registry.noteSent(project, copy.node, linkedRepositoryOf(survey));
+      log.info('project sent ahead', { ...about, ...sent.value });
+    } else if (signal.aborted) {
+      log.info('sending ahead has given way', about);
+    } else {
+      this.#wanted.noteFailed(copy);
+      log.info('project not sent ahead', { ...about, why: sent.error });
+    }
   }
 }
-
-const waitKeyOf = ({ scanned, node }: Copy): string => `${scanned.project.key} ${node}`;

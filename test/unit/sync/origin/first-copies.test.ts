@@ -1,10 +1,10 @@
 import { expect, test, vi } from 'vitest';
+import { PERIOD_MS, RESUME_MS, WORK_MS } from '../../../../src/sync/origin/start/first-copies.ts';
 import {
   FIRST_WAIT_MS,
-  PERIOD_MS,
   WAIT_FACTOR,
-  WORK_MS,
-} from '../../../../src/sync/origin/start/first-copies.ts';
+  WANTED_MS_MAX,
+} from '../../../../src/sync/origin/start/wanted-copies.ts';
 import { TreeChannel } from '../../../../src/sync/thread/tree-channel.ts';
 import { idOf } from '../../jobs/rules/scheduling/nodes.ts';
 import { awaited, type RoundsRig, roundsRigs } from './rounds-rig.ts';
@@ -64,6 +64,7 @@ test.each<{ when: string; arrange: (rig: RoundsRig) => unknown }>([
   { when: 'sync.send_ahead is off', arrange: (rig) => (rig.config.sync.send_ahead = false) },
   { when: 'the node has no link', arrange: (rig) => rig.away.add('beta') },
   { when: 'a job of the project runs elsewhere', arrange: (rig) => rig.start(9, 'gamma') },
+  { when: 'a secret file is undecided', arrange: (rig) => (rig.undecided = ['.env']) },
 ])('no node is asked to take a first copy when $when', async ({ arrange }) => {
   const rig = newRig();
   await arrange(rig);
@@ -86,10 +87,16 @@ test("a first copy does not get the secret that its command's --include names", 
   expect(rig.requests).toMatchObject([{ scan: { typedInclude: [] } }]);
 });
 
-test('only one first copy is under way at a time', async () => {
+test('a first copy that is wanted during another one follows it', async () => {
   const rig = newRig();
   await awaited(Promise.all([rig.stayHere(1, ['beta']), rig.stayHere(2, ['gamma'])]));
-  expect(rig.copyLeases).toEqual(['asked beta', 'released beta']);
+  expect(rig.copyLeases).toEqual(['asked beta', 'released beta', 'asked gamma', 'released gamma']);
+});
+
+test('a first copy that has arrived does not hold up the next, as of later dependencies', async () => {
+  const rig = newRig();
+  for (const job of [1, 2]) await awaited(rig.stayHere(job));
+  expect(rig.requests).toHaveLength(2);
 });
 
 test('after a node has refused a first copy, only the next node gets one', async () => {
@@ -137,15 +144,35 @@ test('a first copy gives way to a job at once, even if its node is silent', asyn
   expect(rig.copyLeases).toEqual(['asked beta', 'released beta']);
 });
 
-test('a first copy that has given way is resumed by the next command that stays here', async () => {
+/** The job for which the copy has given way ends. Returns the nodes that then get a copy. */
+async function nodesSentToAfterwards(rig: RoundsRig): Promise<string[]> {
+  rig.silent.clear();
+  await awaited(rig.end(2));
+  const roundsBefore = rig.requests.length;
+  await vi.advanceTimersByTimeAsync(5 * RESUME_MS);
+  return rig.requests.slice(roundsBefore).flatMap(({ nodeName }) => nodeName.match(/beta/) ?? []);
+}
+
+test('a first copy that has given way goes on by itself, after its command has ended', async () => {
   const rig = newRig();
   await interruptCopy(rig);
-  await awaited(rig.end(2));
-  await vi.advanceTimersByTimeAsync(5000);
-  rig.silent.clear();
-
-  await awaited(rig.stayHere(3));
+  rig.finish(1);
+  expect(await nodesSentToAfterwards(rig)).toEqual(['beta']);
   expect(rig.registry.nodes).toContain(idOf('beta'));
+});
+
+test('a first copy does not go on if a secret file has appeared meanwhile', async () => {
+  const rig = newRig();
+  await interruptCopy(rig);
+  rig.undecided = ['.env'];
+  expect(await nodesSentToAfterwards(rig)).toEqual([]);
+});
+
+test('a first copy that could not go on for long is given up', async () => {
+  const rig = newRig();
+  await interruptCopy(rig);
+  vi.advanceTimersByTime(WANTED_MS_MAX);
+  expect(await nodesSentToAfterwards(rig)).toEqual([]);
 });
 
 test.each([

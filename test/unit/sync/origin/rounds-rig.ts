@@ -138,6 +138,8 @@ export class RoundsRig {
   readonly refusing = new Set<string>();
   /** What became of the leases for first copies, such as `asked beta` and `released beta`. */
   readonly copyLeases: string[] = [];
+  /** The secret files that scans find undecided. */
+  undecided: string[] = [];
   isRunningCommands = false;
   roundMs = 10;
   /** The batch of the jobs that are submitted from now on. */
@@ -186,7 +188,7 @@ export class RoundsRig {
       files: {
         readInstall,
         findProject: async () => ok({ root: home, key: '1'.repeat(32), kind: 'plain' }),
-        survey: async () => ok(SURVEY),
+        survey: async () => ok({ ...SURVEY, undecided: this.undecided }),
       },
       receiverOf: () => null,
     });
