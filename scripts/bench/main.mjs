@@ -22,6 +22,7 @@ import { CLI_PATH, leaveCleanly } from '../loopback-mesh.mjs';
 import { agents } from './agents.mjs';
 import { builds } from './builds.mjs';
 import { cluster } from './cluster.mjs';
+import { dailyCommands } from './daily-commands.mjs';
 import { estimates } from './estimates.mjs';
 import { firstCommand, firstOnMacs, sessions } from './first-command.mjs';
 import { idleMemory } from './idle-memory.mjs';
@@ -74,6 +75,7 @@ const FILLING = {
   insert,
   'first-command': firstCommand,
   'first-on-macs': firstOnMacs,
+  'daily-commands': dailyCommands,
   cluster,
   trips: roundTrips,
   streams,
