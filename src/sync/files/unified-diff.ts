@@ -1,5 +1,5 @@
 import { isUtf8 } from 'node:buffer';
-import { structuredPatch } from 'diff';
+import { structuredPatch, type StructuredPatchHunk } from 'diff';
 import { KIB } from '../../util/index.ts';
 
 export type Version =
@@ -15,14 +15,16 @@ export type Version =
       readonly target: string;
     };
 
+type Hunk = Omit<StructuredPatchHunk, 'lines'> & { readonly text: string };
+
 /**
  * The limit for one file's hunks as JSON. A file that becomes a link has two patches, and both fit
  * a 1 MiB frame.
  */
 const HUNKS_BYTES_MAX = 448 * KIB;
 /**
- * Finding the shortest patch takes quadratic time in the changed lines. Beyond this many, `oneHunk`
- * is used.
+ * Finding the shortest patch takes quadratic time in the changed lines. Beyond this many, one hunk
+ * replaces everything from the first differing line to the last one.
  */
 const EDIT_LINES_MAX = 2000;
 const SEARCH_MS_MAX = 500;
@@ -92,7 +94,7 @@ function bodyOf(
   const lineForBinary = `Binary files ${oldName} and ${newName} differ\n`;
   if (!isText(old) || !isText(now)) return lineForBinary;
 
-  const hunks = hunksOf(old.toString(), now.toString());
+  const hunks = hunksOf(linesOf(old.toString()), linesOf(now.toString()));
   if (Buffer.byteLength(JSON.stringify(hunks)) > HUNKS_BYTES_MAX) return lineForBinary;
   return `--- ${oldName}\n+++ ${newName}\n${hunks}`;
 }
@@ -106,22 +108,8 @@ function bytesOf(version: Version | null): Buffer | null {
 const isText = (bytes: Buffer | null): bytes is Buffer =>
   bytes !== null && !bytes.includes(0) && isUtf8(bytes);
 
-function hunksOf(old: string, now: string): string {
-  const limits = { context: CONTEXT_LINES, maxEditLength: EDIT_LINES_MAX, timeout: SEARCH_MS_MAX };
-  const patch = structuredPatch('', '', old, now, '', '', limits);
-  if (patch === undefined) return oneHunk(linesOf(old), linesOf(now));
-
-  const hunks = patch.hunks.map(({ oldStart, oldLines, newStart, newLines, lines }) => {
-    const head = hunkHead(oldStart, oldLines, newStart, newLines);
-    return `${head}${lines.join('\n')}\n`;
-  });
-  return hunks.join('');
-}
-
-const linesOf = (text: string): string[] => text.match(/[^\n]*\n|[^\n]+/g) ?? [];
-
-/** Makes a single hunk that replaces everything from the first differing line to the last one. */
-function oneHunk(old: readonly string[], now: readonly string[]): string {
+/** The search takes long for each line, so it gets only those from the first change to the last. */
+function hunksOf(old: readonly string[], now: readonly string[]): string {
   const shorter = Math.min(old.length, now.length);
   let sameAtStart = 0;
   while (sameAtStart < shorter && old[sameAtStart] === now[sameAtStart]) sameAtStart += 1;
@@ -129,17 +117,35 @@ function oneHunk(old: readonly string[], now: readonly string[]): string {
   while (sameAtStart + sameAtEnd < shorter && old.at(-1 - sameAtEnd) === now.at(-1 - sameAtEnd))
     sameAtEnd += 1;
 
-  const firstShown = Math.max(0, sameAtStart - CONTEXT_LINES);
-  const unshown = firstShown + Math.max(0, sameAtEnd - CONTEXT_LINES);
   const oldEnd = old.length - sameAtEnd;
-  return [
-    hunkHead(firstShown + 1, old.length - unshown, firstShown + 1, now.length - unshown),
-    marked(' ', old.slice(firstShown, sameAtStart)),
-    marked('-', old.slice(sameAtStart, oldEnd)),
-    marked('+', now.slice(sameAtStart, now.length - sameAtEnd)),
-    marked(' ', old.slice(oldEnd, oldEnd + CONTEXT_LINES)),
-  ].join('');
+  const newEnd = now.length - sameAtEnd;
+  const hunks = searchHunks(old.slice(sameAtStart, oldEnd), now.slice(sameAtStart, newEnd));
+
+  // The first hunk begins with a change and the last ends with one, so both still lack context.
+  const contextAbove = old.slice(Math.max(0, sameAtStart - CONTEXT_LINES), sameAtStart);
+  const contextBelow = old.slice(oldEnd, oldEnd + CONTEXT_LINES);
+  const texts = hunks.map(({ oldStart, oldLines, newStart, newLines, text }, at) => {
+    const above = at === 0 ? contextAbove : [];
+    const below = at === hunks.length - 1 ? contextBelow : [];
+    const shift = sameAtStart - above.length;
+    const added = above.length + below.length;
+    const head = hunkHead(oldStart + shift, oldLines + added, newStart + shift, newLines + added);
+    return head + marked(' ', above) + text + marked(' ', below);
+  });
+  return texts.join('');
 }
+
+function searchHunks(old: readonly string[], now: readonly string[]): Hunk[] {
+  const limits = { context: CONTEXT_LINES, maxEditLength: EDIT_LINES_MAX, timeout: SEARCH_MS_MAX };
+  const patch = structuredPatch('', '', old.join(''), now.join(''), '', '', limits);
+  if (patch !== undefined)
+    return patch.hunks.map((hunk) => ({ ...hunk, text: `${hunk.lines.join('\n')}\n` }));
+
+  const text = marked('-', old) + marked('+', now);
+  return [{ oldStart: 1, oldLines: old.length, newStart: 1, newLines: now.length, text }];
+}
+
+const linesOf = (text: string): string[] => text.match(/[^\n]*\n|[^\n]+/g) ?? [];
 
 const marked = (mark: string, lines: readonly string[]): string =>
   lines.map((line) => `${mark}${line}${line.endsWith('\n') ? '' : NO_NEWLINE}`).join('');

@@ -25,10 +25,11 @@ import type { ProjectStore } from '../state/project-store.ts';
 import { describeGitChange } from '../../repository/describe-change.ts';
 
 /**
- * The patches are returned in pages of about this size, so that each fits into a frame of the
- * control socket.
+ * The patches are returned in pages, so that each fits into a frame of the control socket. All files
+ * are listed anew for each page, so only the first is small: it has other facts, too.
  */
-const PAGE_BYTES = 64 * KIB;
+const FIRST_PAGE_BYTES = 64 * KIB;
+const LATER_PAGE_BYTES = 512 * KIB;
 const GIT_LINES_MAX = 100;
 const HELD_SOURCES_BYTES_MAX = 256 * KIB;
 
@@ -45,8 +46,9 @@ export async function diffOf(
 ): Promise<DiffReport> {
   const sets = store.shelf.of(job).map(([, set]) => set);
   const remaining = shownFiles(sets).slice(offset);
-  const files = await pageOfPatches(store, remaining);
   const isLaterPage = offset > 0;
+  const pageBytes = isLaterPage ? LATER_PAGE_BYTES : FIRST_PAGE_BYTES;
+  const files = await pageOfPatches(store, remaining, pageBytes);
   const git = isLaterPage ? [] : await gitLinesOf(store, sets);
 
   const more = remaining.length - files.length;
@@ -82,13 +84,14 @@ function contentNameOf(entry: MaybeEntry): string {
 async function pageOfPatches(
   store: ProjectStore,
   files: readonly ShownFile[],
+  pageBytes: number,
 ): Promise<DiffFile[]> {
   const page: DiffFile[] = [];
   let bytes = 0;
   for (const file of files) {
     const patch = await patchOf(store, file);
     bytes += Buffer.byteLength(JSON.stringify(patch));
-    if (bytes > PAGE_BYTES && page.length > 0) break;
+    if (bytes > pageBytes && page.length > 0) break;
     page.push(patch);
   }
   return page;

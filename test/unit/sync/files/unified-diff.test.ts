@@ -76,6 +76,33 @@ describe('unifiedDiff', () => {
     },
   );
 
+  it.each([
+    {
+      change: 'a line among equal ones',
+      old: 'a\nx\nx\nx\nx\nb\nc\nd\ne\n',
+      now: 'a\nx\nx\nx\nx\nx\nb\nc\nd\ne\n',
+      hunks: '@@ -3,6 +3,7 @@\n x\n x\n x\n+x\n b\n c\n d\n',
+    },
+    {
+      change: 'the first line',
+      old: 'a\nb\nc',
+      now: 'b\nc',
+      hunks: '@@ -1,3 +1,2 @@\n-a\n b\n c\n\\ No newline at end of file\n',
+    },
+    {
+      change: 'two distant lines',
+      old: lines(20, 'a'),
+      now: lines(20, 'a').replace('a 4\n', '').replace('a 15\n', 'b\n'),
+      hunks:
+        '@@ -2,7 +2,6 @@\n a 1\n a 2\n a 3\n-a 4\n a 5\n a 6\n a 7\n' +
+        '@@ -13,7 +12,7 @@\n a 12\n a 13\n a 14\n-a 15\n+b\n a 16\n a 17\n a 18\n',
+    },
+  ])('unifiedDiff gives three lines of context around $change', ({ old, now, hunks }) =>
+    expect(unifiedDiff('a', file(old), file(now))).toBe(
+      `diff --git a/a b/a\n--- a/a\n+++ b/a\n${hunks}`,
+    ),
+  );
+
   it('unifiedDiff keeps carriage returns', () => {
     expect(patched(['git', 'apply'], 'dos', file('a\r\nb\r\n'), file('a\r\nc\r\n'))).toEqual(
       file('a\r\nc\r\n'),
