@@ -5,8 +5,8 @@ import {
   ftruncateSync,
   futimesSync,
   openSync,
-  rmSync,
   type Stats,
+  unlinkSync,
 } from 'node:fs';
 import { KIB } from '../../util/index.ts';
 import { ifThere, NO_ACCESS } from '../../platform/files/if-there.ts';
@@ -121,7 +121,7 @@ export class InPlaceWriter {
   #forget(path: string, { kept }: JournalEntry): void {
     this.#journal.delete(path);
     this.#journal.flush();
-    rmSync(kept, { force: true });
+    ifThere(() => unlinkSync(kept));
   }
 }
 

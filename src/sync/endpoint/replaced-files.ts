@@ -7,10 +7,10 @@ import {
   mkdirSync,
   openSync,
   renameSync,
-  rmSync,
+  unlinkSync,
 } from 'node:fs';
 import { bytesOfText, KIB, MIB, sumOf, systemCodeOf } from '../../util/index.ts';
-import { ifThere, NO_ACCESS } from '../../platform/files/if-there.ts';
+import { ifThere, MISSING, NO_ACCESS } from '../../platform/files/if-there.ts';
 import { system } from '../../platform/system/this-system.ts';
 import { childPath, folderOf } from '../../protocol/sync/tree-path.ts';
 import { lstatOrNull, bufferOf, readBytes, temporaryName } from '../files/byte-files.ts';
@@ -185,7 +185,7 @@ export class ReplacedFiles {
     if (note.path !== null && (isChanged || note.isUnreplaced))
       bringBack(aside, { ...note, path: note.path }, isChanged, folders);
 
-    rmSync(bufferOf(aside), { force: true });
+    ifThere(() => unlinkSync(bufferOf(aside)), MISSING);
     this.#notes.delete(aside);
   }
 

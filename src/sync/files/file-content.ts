@@ -25,6 +25,7 @@ export const isDiskFull = (error: unknown): boolean => NO_ROOM.includes(systemCo
 
 export const hashOf = (bytes: Uint8Array): ObjectHash =>
   digest('sha256', bytes, 'hex') as ObjectHash;
+const HASH_OF_NOTHING: string = hashOf(new Uint8Array());
 
 /**
  * Opens a regular file without following a link.
@@ -65,7 +66,7 @@ export function* hashSteps(
   { bytesMax, prefixBytes } = { bytesMax: fstatSync(fd).size, prefixBytes: 0 },
 ): Generator<void, { hash: ObjectHash; prefixHash: string; size: number }> {
   const hash = createHash('sha256');
-  let prefixHash = '';
+  let prefixHash = prefixBytes === 0 ? HASH_OF_NOTHING : '';
   let size = 0;
   for (const end of [Math.min(prefixBytes, bytesMax), bytesMax]) {
     while (size < end) {

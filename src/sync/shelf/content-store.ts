@@ -234,18 +234,19 @@ export class ContentStore {
   }
 
   /**
-   * Writes a content to a new file.
-   * @returns false if it is not kept
+   * Writes a content to a new file. Only a small one passes through memory, and has its hash checked.
+   * @returns null if it is not kept
    */
-  copyTo(hash: string, path: string | Buffer): boolean {
+  copyTo(hash: string, path: string | Buffer): 'verified' | 'unverified' | null {
     const bytes = this.read(hash);
     if (bytes !== null) {
       writeFileWithHoles(path, bytes);
-      return true;
+      return 'verified';
     }
 
     const largeFile = join(this.#folder, hash);
-    return ifThere(() => copyWithHoles(largeFile, path, constants.COPYFILE_FICLONE)) !== null;
+    const copied = ifThere(() => copyWithHoles(largeFile, path, constants.COPYFILE_FICLONE));
+    return copied === null ? null : 'unverified';
   }
 
   dropLarge(isNeeded: (hash: string) => boolean): void {

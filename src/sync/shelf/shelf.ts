@@ -158,7 +158,9 @@ export class Shelf {
   updateFiles(id: string, { newRecords, markInDoubt = new Set() }: FileUpdates): void {
     const set = this.#sets.get(id);
     if (set === undefined || set.isGone === true) return;
-    if (newRecords.length === 0 && markInDoubt.size === 0) return;
+    // The whole set is written, which takes long for thousands of files.
+    const present = new Set(set.files);
+    if (newRecords.every((file) => present.has(file)) && markInDoubt.size === 0) return;
 
     const newByPath = new Map(newRecords.map((file) => [file.path, file]));
     const updated = set.files.map((file): ShelfFile => {

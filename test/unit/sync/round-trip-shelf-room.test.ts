@@ -1,4 +1,4 @@
-/** What a full shelf drops, and what it keeps. */
+/** What a full shelf drops and keeps, and what a damaged one gives. */
 import { readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
@@ -36,6 +36,23 @@ it('a held checkpoint that is larger than the shelf outlasts the next commands',
   for (const line of ['true', 'echo 1 > a', 'echo 2 > a']) await mesh.run(root, line);
   await mesh.take(root, 'apply', cancelled);
   expect(sizeOf('checkpoint')).toBe(3 * MIB);
+});
+
+it.each([
+  { size: 'small', bytes: 1000 },
+  { size: 'large', bytes: 5 * MIB },
+])('`undo` leaves a $size file alone if its saved copy is damaged', async ({ bytes }) => {
+  const root = temporaryFolder();
+  const homes = temporaryFolder();
+  sh(root, `git init -q; ${fill('a', bytes)}`);
+  const mesh = new RoundTrips(homes);
+  const { job } = await mesh.run(root, 'echo new > a');
+  const copies = `find origin/ -path '*/contents/*' -type f ! -name index`;
+  sh(homes, `for copy in $(${copies}); do printf damage 1<> $copy; done`);
+
+  const { notices } = await mesh.take(root, 'undo', job);
+  expect(JSON.stringify(notices)).toContain('its saved copy is damaged');
+  expect(readFileSync(join(root, 'a'), 'utf8')).toBe('new\n');
 });
 
 it('held changes that only together exceed the shelf are all kept', async () => {

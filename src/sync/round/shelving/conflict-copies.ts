@@ -40,7 +40,7 @@ function writeCopy(
   if (loser?.kind === 'link') {
     symlinkSync(bufferOf(loser.target), copyPath);
   } else if (loser?.kind === 'file') {
-    const wasCopied = contents.copyTo(loser.hash ?? '', copyPath);
+    const wasCopied = contents.copyTo(loser.hash ?? '', copyPath) !== null;
     if (wasCopied) chmodSync(copyPath, loser.mode | READABLE_BY_OWNER);
   }
 }

@@ -80,18 +80,11 @@ async function stageFromShelf(
   store: ProjectStore,
   files: readonly FileAt[],
 ): Promise<StagedContents> {
-  const { endpoint } = store;
   const names = new Map<string, string>();
   const damaged: string[] = [];
   for (const { path, entry } of files) {
-    const name = endpoint.newStagedName();
-    if (entry.hash === null) {
-      damaged.push(path);
-      continue;
-    }
-
-    const wasCopied = await copyFromShelf(store, path, entry.hash, endpoint.stagedPath(name));
-    const isIntact = wasCopied && (await endpoint.hashOfStaged(name)) === entry.hash;
+    const name = store.endpoint.newStagedName();
+    const isIntact = entry.hash !== null && (await stageVerified(store, path, entry.hash, name));
     if (isIntact) names.set(path, name);
     else damaged.push(path);
   }
@@ -99,20 +92,30 @@ async function stageFromShelf(
 }
 
 /**
- * Copies a content from the shelf to the new file `to`. The shelf may have only its difference to
- * the file here at `path`.
- * @returns false if the shelf has neither, or if that file can't be opened
+ * Copies a content from the shelf to the staged file `name`. The shelf may have only its difference
+ * to the file here at `path`.
+ * @returns false if the shelf can't give a content with that hash
  */
-async function copyFromShelf(
+async function stageVerified(
   store: ProjectStore,
+  path: string,
+  hash: string,
+  name: string,
+): Promise<boolean> {
+  const to = store.endpoint.stagedPath(name);
+  const copy = store.contents.copyTo(hash, to);
+  if (copy === 'verified') return true;
+
+  const wasCopied = copy !== null || (await copyFromDifference(store, path, hash, to));
+  return wasCopied && (await store.endpoint.hashOfStaged(name)) === hash;
+}
+
+function copyFromDifference(
+  { contents, endpoint }: ProjectStore,
   path: string,
   hash: string,
   to: string,
 ): Promise<boolean> {
-  const { contents, endpoint } = store;
-  const wasCopiedWhole = contents.copyTo(hash, to);
-  if (wasCopiedWhole) return true;
-
   return endpoint.withFiles(async (open) => {
     const base = ifThere(() => open(path), NO_ACCESS);
     if (base === null) return false;

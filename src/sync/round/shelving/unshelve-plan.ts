@@ -74,7 +74,7 @@ export async function planUnshelving(
     ({ path }) => !units.has(path) && mayMerge(records.get(path)),
   );
   const merged = await mergeLosers(unshelving.store, states, mergeable);
-  const reconciled = reconcileWith(merged);
+  const reconciled = merged.size === 0 ? withoutMerges : reconcileWith(merged);
 
   const conflicting = new Set([
     ...reconciled.losers.map(({ path }) => path),
