@@ -32,14 +32,20 @@ export async function withCdAsCwd<Arguments extends LineArguments>(
     call.directory.resolve(cwd, call).catch(nullIfRefused);
   const start = await allowedFolder(args.cwd);
   const isRelative = !isAbsolute(cd.directory);
-  // A call that does not tell its work tree has no start, but an absolute path needs none.
-  if (start === null && (isRelative || args.cwd !== undefined)) return args;
+  if (start === null && args.cwd !== undefined) return args;
 
-  const cwd = await allowedFolder(resolve(start ?? '/', cd.directory));
+  const base = start ?? (await call.directory.usualFolder(call));
+  const from = await repositoryOf(base);
+  if (from === null) return args;
+  // A call that does not tell its work tree may be meant for any of them.
+  const target = resolve(base, cd.directory);
+  const leadsElsewhere = (folder: string): boolean => resolve(folder, cd.directory) !== target;
+  if (start === null && from.worktrees.some(leadsElsewhere)) return args;
+
+  const cwd = await allowedFolder(target);
   if (cwd === null) return args;
-  const from = await repositoryOf(start ?? (await call.directory.usualFolder(call)));
   const to = await repositoryOf(cwd);
-  if (from === null || to === null || !from.worktrees.includes(to.workTreeRoot)) return args;
+  if (to === null || !from.worktrees.includes(to.workTreeRoot)) return args;
 
   // Within one work tree, a line with a relative `cd` can leave as it is. And `outputs` are relative
   // to the folder before the `cd`, so another `cwd` would make them name other files.

@@ -344,7 +344,25 @@ describe('a line that begins with `cd`', () => {
     expect(await submitted(job)).toEqual(job);
   });
 
-  it('a relative `cd` does not tell cluster_bash which of several work trees is meant', async () => {
+  it.each([
+    { command: 'cd ../project && make', cwd: 'MAIN' },
+    { command: 'cd "../other tree/src" && make', cwd: 'OTHER/src' },
+  ])(
+    '$command needs no `cwd`, since it leads to one folder from each work tree',
+    async ({ command, cwd }) => {
+      expect(await submitted({ command })).toEqual({ command: 'make', cwd });
+    },
+  );
+
+  it.each(['cd src && make', 'cd . && make', 'cd .. && make', 'cd ../gone && make'])(
+    '`%s` does not tell cluster_bash which of several work trees is meant',
+    async (command) => {
+      expect(await submitted({ command })).toMatchObject({ code: 'worktree_ambiguous' });
+    },
+  );
+
+  it('`cd ../project` is refused if it leads elsewhere from one of the work trees', async () => {
+    repository(project, { far: join(root, 'far') });
     const refusal = await submitted({ command: 'cd ../project && make' });
     expect(refusal).toMatchObject({ code: 'worktree_ambiguous' });
   });
