@@ -1,5 +1,7 @@
+import { join } from 'node:path';
 import { z } from 'zod';
 import type { Home } from '../../client/types.ts';
+import { locateProject } from '../../jobs/origin/history/project-locator.ts';
 import { trackSnapshotSchema } from '../../jobs/rules/tries/track-record.ts';
 import { costsSchema, HistoryFile } from '../history.ts';
 
@@ -42,3 +44,20 @@ export const callHistory = (
   cwd: string,
   words: readonly string[],
 ): HistoryFile<CallHistory> => new HistoryFile(home, ['call', cwd, ...words], callSchema);
+
+/**
+ * A work tree that has no times yet takes those of the main one, since guessed times cost further
+ * parts. It takes nothing that a verdict rests on.
+ */
+export async function historyToPlanBy(
+  home: Pick<Home, 'suites'>,
+  cwd: string,
+  words: readonly string[],
+): Promise<CallHistory> {
+  const own = await callHistory(home, cwd, words).read();
+  if (own.costs_ms.length > 0) return own;
+
+  const { id, prefix } = await locateProject(cwd);
+  const main = await callHistory(home, join(id, prefix), words).read();
+  return { ...own, costs_ms: main.costs_ms, speeds: main.speeds, longest_ms: main.longest_ms };
+}

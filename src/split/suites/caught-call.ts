@@ -10,7 +10,7 @@ import { signalExitCode } from '../../platform/shared-signals.ts';
 import { largestOf, MeshError, messageOf, MIB } from '../../util/index.ts';
 import type { HistoryFile } from '../history.ts';
 import { shellWords } from '../shell-lines.ts';
-import { type CallHistory, callHistory } from './call-history.ts';
+import { type CallHistory, callHistory, historyToPlanBy } from './call-history.ts';
 import { CallNodes } from './call-nodes.ts';
 import { CallRecord } from './call-record.ts';
 import type { CallResult, Verdict } from './call-result.ts';
@@ -157,7 +157,7 @@ export class CaughtCall {
 
   /** @throws CannotSplit, or whatever an adapter throws at an answer that it does not understand */
   async #planSuite(): Promise<PlannedSuite> {
-    const { call, spec, isIndependent } = this.#options;
+    const { home, testRunner, call, spec, isIndependent } = this.#options;
     const { candidates, error } = this.#nodes.explained;
     if (candidates.length === 0) throw new CannotSplit(error?.message ?? NO_NODE);
 
@@ -168,7 +168,7 @@ export class CaughtCall {
     if (hook !== undefined && suite.units.length > 1 && !isIndependent)
       throw new CannotSplit(describeDependence({ kind: 'shared memory', hook }));
 
-    const history = await this.#historyFile.read();
+    const history = await historyToPlanBy(home, call.cwd, testRunner.typedAs(call));
     const { stays_whole: staysWhole } = history;
     const settings = this.#settingsHashOf(suite);
     if (staysWhole?.settings === settings)
