@@ -1,4 +1,4 @@
-import { existsSync, readFileSync, realpathSync } from 'node:fs';
+import { existsSync, readFileSync, realpathSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import type { ExplainReport, SecretsReport } from '../../src/protocol/control-reports.ts';
@@ -7,6 +7,7 @@ import { gitEnvironment, gitRunner } from '../fixtures/git-repositories.ts';
 import { ImitatedMac } from '../fixtures/imitated-mac.ts';
 import { TestMesh } from '../fixtures/nodes.ts';
 import { sharedRun } from '../fixtures/shared-run.ts';
+import { LONG } from '../fixtures/split-mesh.ts';
 import { writeScript, writeTree } from '../fixtures/temporary-folder.ts';
 
 /** `desk` is busy, so whatever may leave runs on `tower`. `builder` has another platform. */
@@ -296,6 +297,59 @@ it('`os = "any"` is offered once all checks have agreed on another platform', as
   expect(shown).toContain('All checks have also passed on builder');
   expect(project.settings()).toBe('[route]\nos = "any"\n');
 });
+
+/**
+ * The suite takes 12 s until its trial, which therefore gains on a loaded machine, too. The further
+ * work tree lacks what `init` sets.
+ */
+const longSuite = sharedRun(async () => {
+  const pair = await TestMesh.start(['here', 'there'], {
+    facts: { here: { cpu_percent: 1 }, there: { cpu_percent: 1 } },
+  });
+  try {
+    const here = pair.node('here');
+    await here.must(['secrets', 'skip', '--variables']);
+    const quick = join(pair.folder('marks'), 'quick');
+    const waitMs = `require('node:fs').existsSync('${quick}') ? 0 : 12000`;
+    const test = `require('node:test')('waits', (t, done) => void setTimeout(done, ${waitMs}));`;
+    const manifest = JSON.stringify({ scripts: { test: 'node --test' } });
+    const project = shop({ 'b.test.js': test, 'package.json': manifest }, here);
+    const git = gitRunner(gitEnvironment(project.cwd));
+    const cwd = `${project.cwd}-further`;
+    git(project.cwd, 'add', '.');
+    git(project.cwd, 'commit', '-qm', 'first');
+    git(project.cwd, 'worktree', 'add', '-q', cwd);
+
+    const { shown } = await project.atTerminal(
+      [LIST, '\r'],
+      ['Try one?', () => writeFileSync(quick, '')],
+      ['Try one?', '\r'],
+      ['Set it?', '\r'],
+    );
+    const { stderr } = await here.run(['run', '--auto', '--', 'npm test'], { cwd });
+    return { shown, said: stderr.toString() };
+  } finally {
+    await pair.stop();
+  }
+});
+
+it(
+  '`init` says what a split run of a long suite may gain, and how long its trial takes',
+  LONG,
+  async () => {
+    expect((await longSuite()).shown).toMatch(
+      /takes [\d.]+ s\. Split among 2 nodes, it may take only [\d.]+ s\. A trial takes up to about [\d.]+ s\.[^]*Try one\? \[Y\/n\]/,
+    );
+  },
+);
+
+it(
+  'after `init` with its defaults, a suite of 12 s is split in a further work tree',
+  LONG,
+  async () => {
+    expect((await longSuite()).said).toMatch(/2 files on .*: 2 passed, 0 failed/);
+  },
+);
 
 /** Leaves what Cargo leaves of a crate with a program. */
 const CARGO = `mkdir -p target/debug; echo {} > target/.rustc_info.json; cp /bin/sh target/debug/app`;
