@@ -40,7 +40,7 @@ async function rowBesideCopy(timer, rounds) {
   const title = 'a command that runs here while a copy is sent ahead';
   if (!timer.sendsAhead) return [title, `not measured: ${timer.whyNoCopy()}`];
   const { besideMs, aloneMs, commands } = await timer.timeBesideCopies(rounds);
-  const counted = `${title}, ${commands} times`;
+  const counted = `${title} (${commands} in all)`;
   return [counted, 'the same with no copy', ...comparison(besideMs, aloneMs, BESIDE_COPY_MAX)];
 }
 
