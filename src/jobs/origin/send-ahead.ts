@@ -22,8 +22,9 @@ export function sendAheadOfJob(
   if (spec === undefined) return;
 
   const chosen = lastChoiceAround(shared, spec.cwd)?.node;
-  const toChosen = copies.filter(({ node }) => node === chosen);
-  sendToOneOf(shared, job, spec, toChosen.length > 0 ? toChosen : copies);
+  const allowed = copies.filter(({ node }) => !isCluster(shared, node));
+  const toChosen = allowed.filter(({ node }) => node === chosen);
+  sendToOneOf(shared, job, spec, toChosen.length > 0 ? toChosen : allowed);
 }
 
 /**
@@ -48,6 +49,7 @@ export async function sendAheadOfSession(
   const isInReach = (): boolean => candidateOf(shared, node)?.reachable === true;
   if (!(await waitUntil(isInReach, LINK_CHECK_MS, LINK_WAIT_MS_MAX)))
     return giveUp('the link is down');
+  if (isCluster(shared, node)) return giveUp('its node is a cluster');
 
   const spec: JobSpec = { ...template, cwd, command: { kind: 'line', line } };
   try {
@@ -71,17 +73,17 @@ function sendToOneOf(
   spec: JobSpec,
   copies: readonly CopyRequest[],
 ): void {
-  // A cluster's daemon runs on a login node, whose disk and processors many people share.
-  const allowed = copies.filter(
-    ({ node }) => candidateOf(shared, node)?.load?.cluster === undefined,
-  );
-  const targets = allowed.map(({ node, name, reserve }) => ({
+  const targets = copies.map(({ node, name, reserve }) => ({
     node,
     name,
     requestLease: (signal: AbortSignal) => shared.copyLeases.request(node, reserve, signal),
   }));
   void shared.projects.firstCopies.send(job, spec, targets);
 }
+
+/** A cluster's daemon runs on a login node, whose disk and processors many people share. */
+const isCluster = (shared: SharedState, node: NodeId): boolean =>
+  candidateOf(shared, node)?.load?.cluster !== undefined;
 
 const lastChoiceAround = ({ history, store }: SharedState, cwd: string): LastChoice | null =>
   lastChoiceFor(history.placeOf(cwd), [...store.finished.values()], Date.now());

@@ -26,6 +26,7 @@ import {
   type SyncSpec,
 } from '../../../../src/protocol/jobs/job-spec.ts';
 import type { Homes } from '../../../../src/protocol/mesh/hello.ts';
+import { BEST_RECEIVER, type Receiver } from '../../../../src/sync/rules/sent-dependencies.ts';
 import { SHIPPED } from '../../../fixtures/plain-spec.ts';
 import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
 import { specOf } from '../../jobs/origin/origin-rig.ts';
@@ -61,6 +62,7 @@ class Rig {
   scanMs = 0;
   isAlone = false;
   isAlike = true;
+  receiver: Receiver | null = null;
   slots = 1;
   /** What was found out about the command, beyond its class. */
   command: Partial<CommandFacts> = {};
@@ -102,7 +104,7 @@ class Rig {
         factsOfNode: () => ({ ...FACTS, slots: this.slots }),
         hasThisPlatform: () => this.isAlike,
       }),
-      receiverOf: () => null,
+      receiverOf: () => this.receiver,
     });
   }
 
@@ -288,6 +290,21 @@ test.each([
   rig.registry.noteSent(rig.project, WARM);
   expect((await rig.terms())?.lacksCopy(node)).toBe(lacksCopy);
 });
+
+test.each([
+  { lackedBytes: 5000, lacksCopy: true },
+  { lackedBytes: 0, lacksCopy: false },
+])(
+  'a tree that lacks $lackedBytes bytes of dependencies counts as a missing copy: $lacksCopy',
+  async ({ lackedBytes, lacksCopy }) => {
+    const rig = new Rig();
+    rig.receiver = BEST_RECEIVER;
+    const installedBytes = new Map([['node_modules', lackedBytes]]);
+    rig.scan = ok({ ...SURVEY, costsWithTree: [{ ...lacking(0), installedBytes }] });
+    rig.registry.noteSent(rig.project, WARM);
+    expect((await rig.terms())?.lacksCopy(WARM)).toBe(lacksCopy);
+  },
+);
 
 /** A project whose newest `dist` is on the warm node, which lacks 7 bytes. */
 function rigWithProductsElsewhere(): Rig {
