@@ -18,8 +18,8 @@ const ROUNDS = 3;
 const TARGET = { ratio: 0.6, fromMs: 15_000, toMs: 60_000 };
 /** Without this, `cluster_bash` would return before a long suite has ended. */
 const WAIT_S = 240;
-/** This share of zod's test files takes about 20 s. */
-const ZOD_SHARE = 1 / 3;
+/** So many of zod's test files, of which every third is taken, need about 20 s. */
+const ZOD_FILES = 42;
 
 /**
  * Each round adds a test, so the number of passed tests proves that a run has seen the edit.
@@ -73,7 +73,7 @@ async function measureSuite(bed, cwd, { title, files, line, testOf, passedIn }, 
 async function measureZod(bed, scale) {
   const cwd = bed.path('zod');
   await zod.installZod(bed.programs, cwd);
-  const files = everyNth(zod.testFilesIn(cwd), 1 / ZOD_SHARE / scale);
+  const files = everyNth(zod.testFilesIn(cwd), 3).slice(0, scaled(ZOD_FILES, scale));
   zod.chooseTests(cwd, files);
   const suite = {
     title: `zod ${zod.VERSIONS.zod}, with vitest ${zod.VERSIONS.vitest}`,
