@@ -131,16 +131,24 @@ function slownessRemark({ slowness, slowness_source: source }: ExplainCandidate)
   return `takes ${factor} × as long as here${source === 'history' ? '' : ', by its cores'}`;
 }
 
-function filesRemark({ sync_bytes: bytes }: ExplainCandidate): string | null {
-  if (bytes === null) return null;
-  return bytes === 0 ? 'has the files' : `${formatSize(bytes)} of files to send`;
+const bytesOverLink = (candidate: ExplainCandidate): number =>
+  (candidate.sync_bytes ?? 0) - (candidate.sibling_bytes ?? 0);
+
+function filesRemark(candidate: ExplainCandidate): string | null {
+  const { sync_bytes: lacked, sibling_bytes: copied } = candidate;
+  if (lacked === null) return null;
+  if (lacked === 0) return 'has the files';
+
+  const toSend = `${formatSize(bytesOverLink(candidate))} of files to send`;
+  if (copied === undefined) return toSend;
+  return `${toSend}, ${formatSize(copied)} of dependencies to copy from another work tree there`;
 }
 
 /** The speed of a node's link, if that adds noticeably to its score. */
 function linkRemark(candidate: ExplainCandidate): string | null {
-  const { terms, rtt_ms: rttMs = 0, link_bytes_per_s: rate, sync_bytes: bytes } = candidate;
+  const { terms, rtt_ms: rttMs = 0, link_bytes_per_s: rate } = candidate;
   const isLatencySlight = (terms['rtt'] ?? 0) < SHOWN_TERM_S_MIN;
-  const isTransferSlight = rate === undefined || (bytes ?? 0) / rate < SHOWN_TERM_S_MIN;
+  const isTransferSlight = rate === undefined || bytesOverLink(candidate) / rate < SHOWN_TERM_S_MIN;
 
   const facts: string[] = [];
   if (!isLatencySlight) facts.push(`${Math.round(rttMs)} ms there and back`);

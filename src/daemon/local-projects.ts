@@ -293,6 +293,10 @@ export class LocalProjects implements ProjectSync {
     this.sessions.linkDown(peer);
   }
 
+  noteOnlyAhead(job: JobId): void {
+    this.service.noteOnlyAhead(job);
+  }
+
   projectOf(job: JobId): Project | null {
     return this.service.scannedFor(job)?.project ?? null;
   }

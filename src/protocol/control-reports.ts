@@ -233,6 +233,8 @@ export interface ExplainCandidate extends ReportedSpeed {
   readonly handicap?: string;
   /** Bytes of the project that the node lacks; null if no files are sent. */
   readonly sync_bytes: number | null;
+  /** Present if the node would copy a part of these from its tree of another work tree. */
+  readonly sibling_bytes?: number;
   readonly chosen: boolean;
   /**
    * Present if the command would wait for memory there: how much the running commands leave free.

@@ -147,6 +147,8 @@ export interface WorkspaceTerms {
   readonly lockAdvice?: string | undefined;
   /** Bytes of the project's files that a node lacks. */
   readonly bytesTo: (node: NodeId) => number;
+  /** The part of these that the node would copy from its tree of another work tree, and how fast. */
+  readonly siblingCopyOn?: (node: NodeId) => { readonly bytes: number; readonly bytesPerS: number };
   /** Whether a node would be sent the whole project, and not only changes. */
   readonly lacksCopy: (node: NodeId) => boolean;
   /**

@@ -310,6 +310,7 @@ function candidateOf(
     slowness_source: slownessSource,
     ...(handicap !== null && { handicap }),
     sync_bytes: syncBytes,
+    ...(score.siblingBytes > 0 && { sibling_bytes: score.siblingBytes }),
     ...speedFields(view ?? {}),
     chosen,
     ...(usableMemoryBytes === null ? {} : { memory_room_bytes: usableMemoryBytes }),

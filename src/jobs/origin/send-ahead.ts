@@ -52,6 +52,7 @@ export async function sendAheadOfSession(
   if (isCluster(shared, node)) return giveUp('its node is a cluster');
 
   const spec: JobSpec = { ...template, cwd, command: { kind: 'line', line } };
+  shared.projects.noteOnlyAhead(job);
   try {
     const prepared = await shared.prepare(job, spec, environment);
     const placement = shared.origin.placementOf(prepared);

@@ -53,6 +53,8 @@ export interface ProjectSync {
     | 'resultOfHolding'
     | 'finished'
   >;
+  /** The project is examined under this id only to be sent ahead. */
+  noteOnlyAhead(job: JobId): void;
   /** Finds the project whose files are sent for a job. It is null if the job sends no files. */
   projectOf(job: JobId): Project | null;
   /**

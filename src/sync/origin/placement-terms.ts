@@ -28,6 +28,7 @@ import { buildsNamedBy, dependenciesTo, type JobProject } from './job-project.ts
 import { fromOwnFolder, rootsOf } from './joined-folders.ts';
 import { usesSharedTree } from './programs-of-tests.ts';
 import type { ProductsAt } from './project-registry.ts';
+import type { SiblingCopies } from './sibling-copies.ts';
 import { whyUnsynced } from './unsynced-paths.ts';
 
 const NAMES_SHOWN_MAX = 5;
@@ -53,6 +54,7 @@ interface PlacementFacts extends Pick<WorkspaceTerms, 'imagesAt'> {
   readonly recentDifference: (node: NodeId) => string | null;
   /** Describes a node that can receive installed dependencies as files; null for any other. */
   readonly receiverOf: (node: NodeId) => Receiver | null;
+  readonly siblingCopies: SiblingCopies;
   /** Why build folders can't pass between this machine and the node; null if they can. */
   readonly placeDifference: (node: NodeId) => string | null;
 }
@@ -84,6 +86,10 @@ export function placementTermsOf(facts: PlacementFacts): WorkspaceTerms {
     lockAdvice: scanned.installPlan.ok ? undefined : scanned.installPlan.error.lockAdvice,
     bytesTo: (node) => transferTo(facts, node).bytes + dependencyBytesTo(facts, node),
     lacksCopy: (node) => lacksSources(scanned, node) || dependencyBytesTo(facts, node) > 0,
+    siblingCopyOn: (node) => ({
+      bytes: facts.siblingCopies.bytesOn(node, scanned, lackedDependencies(facts, node)),
+      bytesPerS: facts.siblingCopies.bytesPerS(node),
+    }),
     whyAvoided: (node, hasNeededBuild = false) =>
       hasNeededBuild
         ? whyAvoided(facts, node)
@@ -147,12 +153,19 @@ function transferTo({ scanned, placeDifference }: PlacementFacts, node: NodeId):
   return placeDifference(node) === null ? withBuilds : withoutBuilds;
 }
 
-function dependencyBytesTo({ scanned, receiverOf }: PlacementFacts, node: NodeId): number {
+const dependencyBytesTo = (facts: PlacementFacts, node: NodeId): number =>
+  sumOf(lackedDependencies(facts, node), ([, bytes]) => bytes);
+
+/** The folders of dependencies that the node would be sent, with the bytes that it lacks of each. */
+function lackedDependencies(
+  { scanned, receiverOf }: PlacementFacts,
+  node: NodeId,
+): [string, number][] {
   const lacked = [...costsOf(scanned, node).installedBytes].filter(([, bytes]) => bytes > 0);
-  if (lacked.length === 0) return 0;
+  if (lacked.length === 0) return [];
 
   const staying = new Set(dependenciesTo(receiverOf(node), scanned).staying);
-  return sumOf(lacked, ([folder, bytes]) => (staying.has(folder) ? 0 : bytes));
+  return lacked.filter(([folder]) => !staying.has(folder));
 }
 
 /** Refuses a node that can neither install the dependencies nor be sent them. */

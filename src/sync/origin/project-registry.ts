@@ -17,7 +17,7 @@ import type { Project } from '../thread/executor-interface.ts';
 import type { TreeTerms } from '../thread/origin-interface.ts';
 
 export const PROJECTS_MAX = 256;
-const NODES_MAX = 32;
+export const NODES_MAX = 32;
 const WHAT_CHARS_MAX = 500;
 const PRODUCTS_MAX = 64;
 const PRODUCTS_NAMED_MAX = 3;
@@ -35,7 +35,8 @@ const factsSchema = z.strictObject({
   place: z.unknown().optional(),
   /**
    * An entry for each node that has a tree of the project, in the order in which they were noted.
-   * Stored files may have `manifest`, which is not used.
+   * `manifest` holds its `SentInstalls` as words, under a name that 2.1.0 accepts. Stored files may
+   * have one hash there, which reads as none.
    */
   warm: z
     .array(z.strictObject({ node: nodeIdSchema, manifest: z.string().optional() }))
@@ -66,6 +67,11 @@ export type ProductsAt = NonNullable<z.infer<typeof factsSchema>['products_at']>
 export type RegisteredProject = z.infer<typeof factsSchema>;
 export type WorkTree = RegisteredProject & { readonly repository: string };
 export type ProjectRef = Pick<Project, 'key' | 'root'>;
+/** The dependencies that a tree was sent, and on which day since 1970 it was last filled. */
+interface SentInstalls {
+  readonly day: number;
+  readonly prints: readonly string[];
+}
 /** What this daemon knows of a work tree's folder since its start. */
 interface Sighting {
   /** When the folder was last seen; 0 if never. */
@@ -81,6 +87,9 @@ const fileSchema = z.array(factsSchema).max(PROJECTS_MAX);
 /** The nodes that have a tree of the project, in the order in which they were noted. */
 export const nodesWithTreeOf = ({ warm }: RegisteredProject): NodeId[] =>
   warm.map(({ node }) => node);
+
+const treeOn = ({ warm }: RegisteredProject, node: NodeId) =>
+  warm.find((tree) => tree.node === node);
 
 export class ProjectRegistry {
   readonly #path: string;
@@ -223,8 +232,27 @@ export class ProjectRegistry {
     const facts = { ...this.#factsOf(project), repository };
     // Most jobs change nothing here. Writing the file would hold up the daemon for milliseconds.
     if (this.#lastSavedKey === project.key && nodesWithTreeOf(facts).includes(node)) return;
-    const otherTrees = facts.warm.filter((tree) => tree.node !== node);
-    this.#save({ ...facts, warm: [...otherTrees, { node }].slice(-NODES_MAX) });
+    this.#saveWithTree(facts, treeOn(facts, node) ?? { node });
+  }
+
+  noteInstalls(project: ProjectRef, node: NodeId, { day, prints }: SentInstalls): void {
+    const facts = this.#factsOf(project);
+    const manifest = prints.length === 0 ? undefined : [day, ...prints].join(' ');
+    if (manifest !== treeOn(facts, node)?.manifest) this.#saveWithTree(facts, { node, manifest });
+  }
+
+  /** What the node's trees of all other projects were sent. */
+  installsOfOthers({ key }: ProjectRef, node: NodeId): SentInstalls[] {
+    const others = this.all.filter((facts) => facts.key !== key);
+    return others.map((facts) => {
+      const [day, ...prints] = treeOn(facts, node)?.manifest?.split(' ') ?? [];
+      return { day: Number(day), prints };
+    });
+  }
+
+  #saveWithTree(facts: RegisteredProject, tree: RegisteredProject['warm'][number]): void {
+    const otherTrees = facts.warm.filter(({ node }) => node !== tree.node);
+    this.#save({ ...facts, warm: [...otherTrees, tree].slice(-NODES_MAX) });
   }
 
   setProductsAt(project: ProjectRef, at: ProductsAt | null, areOfChecks = false): void {

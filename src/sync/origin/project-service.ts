@@ -69,6 +69,7 @@ import type { ProjectSettings } from './project-settings.ts';
 import { ScanQueue } from './scan-queue.ts';
 import type { SecretDecisions } from './secret-decisions.ts';
 import { secretNamesAround, variablesOfExcludedFiles, whyBundleStays } from './skipped-files.ts';
+import { SiblingCopies } from './sibling-copies.ts';
 import { checkSyncGlobs, outputGlobsOf } from './typed-globs.ts';
 import {
   budgetOf,
@@ -107,9 +108,12 @@ export class ProjectService {
   readonly installs: Installs;
   readonly wrongClocks = new WrongClocks();
   readonly fullQuotas = new FullQuotas();
+  readonly siblingCopies: SiblingCopies;
   readonly #options: ProjectServiceOptions;
   readonly #scans: ScanQueue;
   readonly #jobs = new Map<JobId, JobProject>();
+  /** The ids under which a project is examined only to be sent ahead. */
+  readonly #onlyAhead = new Set<JobId>();
   /** When changes of jobs were last applied, in monotonic ms, by the project's key. */
   readonly #appliedAtMs = new RecentMap<string, number>(PROJECTS_MAX);
   readonly #producingJobs: ProducingJobs;
@@ -117,6 +121,8 @@ export class ProjectService {
   constructor(options: ProjectServiceOptions) {
     this.#options = options;
     this.installs = new Installs(options.files, options.secrets);
+    const keepDays = (): number => options.config.workspaces.keep_days;
+    this.siblingCopies = new SiblingCopies(options.registry, keepDays);
     this.#scans = new ScanQueue(options.files);
     this.#producingJobs = new ProducingJobs(options.registry);
   }
@@ -151,7 +157,7 @@ export class ProjectService {
     const isPlacedByUser = isUserPlaced({ target: spec.target, mustLeave: classified.mustLeave });
     const submission = { spec, sync, classified, submittedMs, isPlacedByUser };
     const unscanned = await describeUnscanned(project, submission, this.#options.config);
-    const scanned = await this.#scanProject(unscanned, spec, submittedMs);
+    const scanned = await this.#scanProject(unscanned, spec, submittedMs, this.#onlyAhead.has(job));
     if (!scanned.ok) return { terms: NEUTRAL_TERMS, reasonToStay: cannotBeSent(scanned.error) };
     this.#options.registry.noteRepository(project, linkedRepositoryOf(scanned.value.survey));
     // The user has not named the node of a job that meshwork submits for itself.
@@ -205,6 +211,7 @@ export class ProjectService {
       productsAt: productsAt && { ...productsAt, areOfChecks },
       imagesAt: registry.imagesAt(scanned.project),
       receiverOf,
+      siblingCopies: this.siblingCopies,
       placeDifference: (node: NodeId) => this.placeDifference(scanned, node),
     };
     const refusal = await whyLinkedFolderRefuses(scanned, submission);
@@ -219,7 +226,7 @@ export class ProjectService {
   async rescanIfOld(job: JobId, spec: JobSpec): Promise<Result<JobProject, ScanRefusal> | null> {
     const lastScanned = this.#jobs.get(job);
     if (lastScanned === undefined) return null;
-    const scanned = await this.renewedIfOld(lastScanned, spec);
+    const scanned = await this.renewedIfOld(lastScanned, spec, { isAhead: false });
     if (scanned.ok && scanned.value !== lastScanned) this.#jobs.set(job, scanned.value);
     return scanned;
   }
@@ -228,12 +235,18 @@ export class ProjectService {
   async renewedIfOld(
     lastScanned: JobProject,
     spec: JobSpec,
+    { isAhead }: { readonly isAhead: boolean },
   ): Promise<Result<JobProject, ScanRefusal>> {
     const outdatedUntilMs = this.#outdatedUntilMs(lastScanned);
     if (lastScanned.scannedAtMs > outdatedUntilMs) return ok(lastScanned);
 
     const settings = await settingsOf(lastScanned.project);
-    const scanned = await this.#scanProject({ ...lastScanned, settings }, spec, outdatedUntilMs);
+    const scanned = await this.#scanProject(
+      { ...lastScanned, settings },
+      spec,
+      outdatedUntilMs,
+      isAhead,
+    );
     if (scanned.ok) return scanned;
 
     // The first scan accepted the dependencies, so `needs_prepare` means a change since then.
@@ -454,12 +467,18 @@ export class ProjectService {
     };
   }
 
+  /** No command runs under this id, so its scan takes the place of no project in memory. */
+  noteOnlyAhead(job: JobId): void {
+    this.#onlyAhead.add(job);
+  }
+
   /**
    * Drops what is known of a job.
    * @param ranHere the job ran on this machine, so it may have made newer products
    */
   forget(job: JobId, ranHere = false): Promise<void> {
     this.#jobs.delete(job);
+    this.#onlyAhead.delete(job);
     return this.#producingJobs.finish(job, { ranHere });
   }
 
@@ -516,13 +535,14 @@ export class ProjectService {
     unscanned: UnscannedProject,
     spec: JobSpec,
     afterMs: number,
+    isAhead: boolean,
   ): Promise<Result<JobProject, Refusal>> {
     const { project, folder, sync, settings, budget } = unscanned;
     checkSyncGlobs(project, sync);
 
     const scan = this.scanRequest(project, settings, sync);
     const nodesWithTree = this.#options.registry.nodesWithTree(project);
-    const request = { scan, budget, nodesWithTree, isBusy: this.countJobsOf(project) > 0 };
+    const request = { scan, budget, nodesWithTree, isAhead, isBusy: this.countJobsOf(project) > 0 };
     const scanned = await this.#scans.scan(request, afterMs);
     if (!scanned.ok) return scanned;
 

@@ -20,6 +20,7 @@ import {
 } from '../thread/origin-interface.ts';
 import type { ProjectRegistry } from './project-registry.ts';
 import type { DueRound } from './round-request.ts';
+import type { SiblingCopies } from './sibling-copies.ts';
 import { treeIdOf, type TreeJob, type TreeJobs } from './tree-jobs.ts';
 
 export const TREES_MAX = 256;
@@ -29,7 +30,11 @@ const GLOBS_NAMED_MAX = 4;
 export interface RoundRecordsOptions {
   readonly jobs: TreeJobs;
   readonly registry: ProjectRegistry;
-  readonly projects: { countJobsOf(project: Project): number; noteApplied(project: Project): void };
+  readonly projects: {
+    readonly siblingCopies: SiblingCopies;
+    countJobsOf(project: Project): number;
+    noteApplied(project: Project): void;
+  };
   /** Sends a notice to every client that follows a running job. */
   readonly tell: (job: JobId, notice: string) => void;
   /** All changes of a job are here. If it was closed without them, its warning is outdated. */
@@ -81,6 +86,7 @@ export class RoundRecords {
     const awaited = this.#options.jobs
       .inTree(round.terms)
       .filter(({ stage }) => stage === 'done' || stage === 'partly returned');
+    this.#options.projects.siblingCopies.noteRound(round.request, round.outcome);
     this.#tellRunningJobs(round);
     this.#updateJobs(round);
     if (!hasSettledTree(round)) return;

@@ -94,7 +94,7 @@ export function outcomeOf(
 ): RoundOutcome {
   const { changes, advice, noticeFacts, sent, runningJobs: running } = report;
   const doubts = [...report.doubts].map(([kind, text]) => ({ kind, text }));
-  const { hasChangedTracked } = report;
+  const { hasChangedTracked, copiedThere } = report;
   return {
     atMs,
     ...conclusion,
@@ -106,6 +106,7 @@ export function outcomeOf(
     advice,
     noticeFacts,
     sent,
+    copiedThere,
     running,
   };
 }

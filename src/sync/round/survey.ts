@@ -17,7 +17,6 @@ import { SHARED_TREE } from '../../protocol/sync/tree-session.ts';
 import {
   bytesOfText,
   holdsPath,
-  KIB,
   type NodeId,
   ok,
   type Result,
@@ -40,6 +39,7 @@ import {
   sizeOf,
   differencesBetween,
 } from '../rules/round/path-states.ts';
+import { FILE_COST_BYTES } from '../rules/sent-dependencies.ts';
 import type { ScanHere } from '../scan/scan-types.ts';
 import type { ScanRefusal } from '../thread/executor-interface.ts';
 import type { SendCost, SendCosts, Survey, SurveyRequest } from '../thread/origin-interface.ts';
@@ -48,12 +48,6 @@ import { hashesOfLockfiles } from './lockfile-hash.ts';
 import { outdatedAmong, programsOlderIn } from './notices/old-programs.ts';
 import { type ScanSummary, summaryOfScan } from './scan-summary.ts';
 import type { ProjectStore } from './state/project-store.ts';
-
-/**
- * Dependencies are many small files. Creating one on a node takes about as long as sending this
- * many bytes.
- */
-const FILE_COST_BYTES = 4 * KIB;
 
 interface TreeState extends Pick<SendCosts, 'pauseReason'> {
   readonly agreed: Entries;

@@ -3,9 +3,20 @@
 import { managedVersions } from '../../toolchains/tables/managed-tools.ts';
 import { compatible } from '../../commands/rules/tools/compatible-versions.ts';
 import { childPath, folderOf, nameOf, shownPath } from '../../protocol/sync/tree-path.ts';
-import { escapeControls } from '../../util/index.ts';
+import { escapeControls, KIB, MIB } from '../../util/index.ts';
 import { isBuildFolder, RECIPES, recipesFor } from './dependency-recipes.ts';
 import type { ProgramCall } from './prepare-steps.ts';
+
+/**
+ * Dependencies are many small files. Creating one on a node takes about as long as sending this
+ * many bytes.
+ */
+export const FILE_COST_BYTES = 4 * KIB;
+/**
+ * From this size on, a round asks whether the node has new files in other work trees. To send less
+ * takes no longer than the two round trips that question and offers add.
+ */
+export const OFFERED_BYTES_MIN = 4 * MIB;
 
 /** A folder of dependencies whose files a scan lists. */
 export interface Installed {

@@ -58,6 +58,14 @@ describe('the text of explain', () => {
     expect(explainView({ ...report, route })).toMatch(/^Runs on desk\.\n/);
   });
 
+  test('`explain` does not count as sent what a node copies from another work tree', () => {
+    const sizes = { sync_bytes: 411 * 2 ** 20, sibling_bytes: 408 * 2 ** 20 };
+    const candidates = report.candidates.map((one) => ({ ...one, ...sizes }));
+    expect(explainView({ ...report, candidates })).toContain(
+      '(3.0 MiB of files to send, 408.0 MiB of dependencies to copy from another work tree there)',
+    );
+  });
+
   test('the text of explain shows the speed of a link that adds to the score', () => {
     const speed = {
       terms: { run: 1, sync: 3.3, rtt: 0.24 },

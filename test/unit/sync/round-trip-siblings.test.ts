@@ -55,6 +55,13 @@ it('a further work tree is sent only the files that differ', async () => {
   expect(sentBytes).toBe(SMALL_BYTES + LARGE_BYTES);
 });
 
+it('a round measures what the node has copied from another work tree', async () => {
+  const { send } = await nodeWithFirstTree();
+  const { copiedThere } = (await send(workTree())).filled;
+  expect(copiedThere?.bytes).toBeGreaterThanOrEqual(ALL_BYTES);
+  expect(copiedThere?.ms).toBeGreaterThan(0);
+});
+
 it('a further tree has files of its own, with the modes and times of its work tree', async () => {
   const { trips, send } = await nodeWithFirstTree();
   const root = workTree();

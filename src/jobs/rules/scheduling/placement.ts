@@ -281,6 +281,7 @@ function expectedOf(
   const history = context.history ?? noHistoryOf(request);
   return {
     ...expectationOf(jobClass, self.facts.cores, history, bytesTo, memoryPeakBytes),
+    siblingCopyOn: workspace?.siblingCopyOn,
     reservesMemory: request.requires.memory_bytes !== null,
     slotless,
   };

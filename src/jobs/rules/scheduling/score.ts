@@ -1,5 +1,5 @@
 import { timeShare } from '../../../commands/rules/core-use.ts';
-import type { JobHistory } from '../../../commands/rules/placement-request.ts';
+import type { JobHistory, WorkspaceTerms } from '../../../commands/rules/placement-request.ts';
 import { MS_PER_SECOND, type NodeId } from '../../../util/index.ts';
 import type { CommandClass } from '../../../settings/rules/command-pattern.ts';
 import {
@@ -29,6 +29,8 @@ export interface ScoreTerms {
   readonly loadFactor: number;
   readonly syncS: number;
   readonly syncBytes: number | null;
+  /** The part of `syncBytes` that the node copies from another work tree, and that crosses no link. */
+  readonly siblingBytes: number;
   /** All round trips that the job waits for. */
   readonly rttS: number;
   /** How many times longer the job takes there than here, if both nodes are idle. */
@@ -46,6 +48,7 @@ export interface Expectation {
   readonly coresHere: number;
   readonly history: JobHistory;
   readonly bytesTo: ((node: NodeId) => number) | null;
+  readonly siblingCopyOn?: WorkspaceTerms['siblingCopyOn'] | undefined;
   readonly memoryPeakBytes: number | undefined;
   readonly reservesMemory?: boolean;
   readonly slotless?: true | undefined;
@@ -109,10 +112,8 @@ export function scoreOf(node: Candidate, expected: Expectation): ScoreTerms {
   const queueWaitS = slots > 0 ? 0 : (runS * slotsLacking) / Math.max(1, node.facts.slots);
 
   const syncBytes = node.isSelf || expected.bytesTo === null ? null : expected.bytesTo(node.id);
-  const { rttMs = 0, bytesPerS = SYNC_BYTES_PER_S } = node;
-  const rttS = (roundTripsFor(syncBytes) * rttMs) / MS_PER_SECOND;
-  const syncS =
-    syncBytes === null ? 0 : SYNC_SCAN_S + syncBytes / Math.min(bytesPerS, SYNC_BYTES_PER_S);
+  const rttS = (roundTripsFor(syncBytes) * (node.rttMs ?? 0)) / MS_PER_SECOND;
+  const { syncS, siblingBytes } = syncTermsOf(node, syncBytes, expected);
 
   const slownessSource = ofCore.isCorrected ? 'history' : 'cores';
   const finishS = queueWaitS + runS + syncS + rttS;
@@ -121,6 +122,7 @@ export function scoreOf(node: Candidate, expected: Expectation): ScoreTerms {
     runS,
     loadFactor,
     syncS,
+    siblingBytes,
     syncBytes,
     rttS,
     slowness,
@@ -128,6 +130,20 @@ export function scoreOf(node: Candidate, expected: Expectation): ScoreTerms {
     slownessSource,
   } as const;
   return { finishS, slots, usableMemoryBytes, ...terms };
+}
+
+function syncTermsOf(
+  { id, bytesPerS = SYNC_BYTES_PER_S }: Candidate,
+  syncBytes: number | null,
+  { siblingCopyOn }: Expectation,
+): Pick<ScoreTerms, 'syncS' | 'siblingBytes'> {
+  if (syncBytes === null) return { syncS: 0, siblingBytes: 0 };
+
+  const copy = siblingCopyOn?.(id);
+  const siblingBytes = Math.min(copy?.bytes ?? 0, syncBytes);
+  const copyS = copy === undefined ? 0 : siblingBytes / copy.bytesPerS;
+  const sendS = (syncBytes - siblingBytes) / Math.min(bytesPerS, SYNC_BYTES_PER_S);
+  return { syncS: SYNC_SCAN_S + sendS + copyS, siblingBytes };
 }
 
 /** @param syncBytes null if no files are sent */

@@ -129,7 +129,7 @@ export class FirstCopies {
 
   async #try(wanted: WantedCopy, signal: AbortSignal): Promise<Result<SentFiles, string>> {
     const { projects, registry, link: linkTo } = this.#options;
-    const scanned = await projects.renewedIfOld(wanted.scanned, wanted.spec);
+    const scanned = await projects.renewedIfOld(wanted.scanned, wanted.spec, { isAhead: true });
     if (!scanned.ok) return err(scanned.error.message);
     if (scanned.value.survey.undecided.length > 0) return err('a secret file is undecided');
     const link = linkTo(wanted.node);
@@ -191,6 +191,7 @@ export class FirstCopies {
     const { fault, sent } = await rounds.run({ terms, why: 'first copy', signal, pace });
     if (fault?.code === 'quota') projects.fullQuotas.noteRefused(node, scanned.project.key);
     if (fault === null) projects.fullQuotas.noteSent(node, scanned.project.key, sent.bytes);
+    if (fault === null) projects.siblingCopies.noteFilled(scanned, terms);
     return fault === null ? ok(sent) : err(fault.message);
   }
 

@@ -96,6 +96,8 @@ export class JobStart {
   #notices: string[] = [];
   #noticesOfOtherTrees: readonly string[] = [];
   #sent: SentFiles = { files: 0, bytes: 0 };
+  /** The terms of the round that has filled the tree. */
+  #terms: TreeTerms | null = null;
 
   constructor(job: LeasedJob, options: JobStartsOptions, shared: SharedByStarts) {
     this.job = job;
@@ -340,6 +342,7 @@ export class JobStart {
 
     this.#notices.push(...notices);
     this.#sent = outcome.sent;
+    this.#terms = terms;
 
     const isPreparing = this.#installSteps.length > 0;
     const treePath = this.#grant.received?.real_path;
@@ -491,6 +494,7 @@ export class JobStart {
     // The registry is written last: it only speeds up the next job, and this command should not
     // wait for the disk.
     noteInRegistry(registry, node, scanned, this.#installSteps);
+    if (this.#terms !== null) projects.siblingCopies.noteFilled(scanned, this.#terms);
     void reportRemoved(registry, this.#options);
   }
 

@@ -12,7 +12,7 @@ import { cliCommand, type JobId, namesOf, pathWord, textOfBytes } from '../../..
 import { isFileOrLink, isNewFolderMode, type MaybeEntry } from '../../rules/round/path-states.ts';
 import { NO_REWRITES } from '../../rules/round/rewrites.ts';
 import { hasDependencyName } from '../../rules/sent-dependencies.ts';
-import type { NoticeFact } from '../../thread/origin-interface.ts';
+import type { NoticeFact, RoundOutcome } from '../../thread/origin-interface.ts';
 
 const NOTICES_MAX = 16;
 export const NAMED_PATHS_MAX = 8;
@@ -49,6 +49,7 @@ export class Report {
   /** Why files there were not fetched, as a message. */
   whyNoRoom: string | null = null;
   sent = { files: 0, bytes: 0 };
+  copiedThere: RoundOutcome['copiedThere'];
   /** The jobs that still ran when the tree was last scanned. */
   runningJobs: readonly JobId[] = [];
   readonly notices = new Set<string>();

@@ -27,6 +27,8 @@ import {
   sizeOf,
 } from '../../rules/round/path-states.ts';
 import { inPlacingOrder } from '../../rules/round/reconcile.ts';
+import { FILE_COST_BYTES } from '../../rules/sent-dependencies.ts';
+import type { RoundOutcome } from '../../thread/origin-interface.ts';
 import { BATCH_BYTES, batchesOf, inLanes, Pipeline } from '../contents/pipeline.ts';
 import type { Compared, RoundSetup } from '../situation.ts';
 import { intendedCall } from '../state/intentions.ts';
@@ -113,6 +115,7 @@ export class Sender {
   readonly progress = { files: 0, bytes: 0, reusedBytes: 0, filesInAll: 0, bytesInAll: 0 };
   /** Unlike the progress, this leaves out the files that get only a time, a mode or another name. */
   filesWithContent = 0;
+  copiedThere: RoundOutcome['copiedThere'];
   readonly #store: ProjectStore;
   readonly #syncState: SyncState;
   readonly #tree: TreeClient;
@@ -219,6 +222,7 @@ export class Sender {
     const offered = await filesToOffer(this.#tree, files);
     if (offered.length === 0) return placed;
 
+    const beganMs = performance.now();
     const newFolders = changes.filter(({ entry, seen }) => entry?.kind === 'folder' && !seen);
     await this.#placeInBatches(
       this.#batchesOfOffers([...newFolders, ...offered]),
@@ -232,6 +236,8 @@ export class Sender {
         this.progress.reusedBytes += sizeOf(this.#plan.get(path));
       },
     );
+    const bytes = this.progress.reusedBytes + placed.size * FILE_COST_BYTES;
+    this.copiedThere = { bytes, ms: performance.now() - beganMs };
     return placed;
   }
 

@@ -1,12 +1,11 @@
 // Decides whether a round first offers its new files by their hashes, so that the node can copy
 // them from the trees of the repository's other work trees (`trees/sibling-files.ts`). A file that
 // the node lacks is then read twice here, so a sample has to show that it has many.
-import { GIB, MIB, sumOf } from '../../../util/index.ts';
+import { GIB, sumOf } from '../../../util/index.ts';
+import { OFFERED_BYTES_MIN } from '../../rules/sent-dependencies.ts';
 import type { TreeClient } from '../tree-client.ts';
 import type { FileToSend } from './stage-there.ts';
 
-/** To send less takes no longer than the two round trips that question and offers add. */
-const OFFERED_BYTES_MIN = 4 * MIB;
 /** A node copies a file within one call, which must not take many minutes. */
 const FILE_BYTES_MAX = 4 * GIB;
 const SAMPLE_FILES_MAX = 64;

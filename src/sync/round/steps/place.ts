@@ -107,6 +107,7 @@ async function placeThere(
   });
   const result = await sender.send().finally(() => {
     round.report.countAsSent({ files: sender.filesWithContent, bytes: sender.progress.bytes });
+    round.report.copiedThere ??= sender.copiedThere;
   });
 
   // A file may change between the scan and its sending. The agreed state has the version that was

@@ -13,8 +13,16 @@ import { ProjectService } from '../../../../src/sync/origin/project-service.ts';
 import { SecretDecisions, variableKey } from '../../../../src/sync/origin/secret-decisions.ts';
 import { whyBundleStays } from '../../../../src/sync/origin/skipped-files.ts';
 import type { CommandFacts } from '../../../../src/sync/origin/unscanned-project.ts';
+import { UNMEASURED_BYTES_PER_S } from '../../../../src/sync/origin/sibling-copies.ts';
+import { BEST_RECEIVER, type Receiver } from '../../../../src/sync/rules/sent-dependencies.ts';
+import { DAY_MS } from '../../../../src/util/units.ts';
 import { WorkTrees } from '../../../../src/sync/origin/work-trees.ts';
-import type { Survey } from '../../../../src/sync/thread/origin-interface.ts';
+import type {
+  RoundOutcome,
+  RoundRequest,
+  Survey,
+  TreeTerms,
+} from '../../../../src/sync/thread/origin-interface.ts';
 import type {
   Project,
   ScanRefusal,
@@ -26,7 +34,6 @@ import {
   type SyncSpec,
 } from '../../../../src/protocol/jobs/job-spec.ts';
 import type { Homes } from '../../../../src/protocol/mesh/hello.ts';
-import { BEST_RECEIVER, type Receiver } from '../../../../src/sync/rules/sent-dependencies.ts';
 import { SHIPPED } from '../../../fixtures/plain-spec.ts';
 import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
 import { specOf } from '../../jobs/origin/origin-rig.ts';
@@ -56,6 +63,7 @@ class Rig {
     new WorkTrees(join(this.home, 'work-trees.json'), silentLogger),
   );
   readonly scans: ScanRequest[] = [];
+  readonly scansAhead: (boolean | undefined)[] = [];
   readonly service: ProjectService;
   found: Result<Project | null, ScanRefusal> = ok(this.project);
   scan: Result<Survey, ScanRefusal> = ok(SURVEY);
@@ -74,7 +82,8 @@ class Rig {
       files: {
         readInstall,
         findProject: async () => this.found,
-        survey: async ({ scan }) => {
+        survey: async ({ scan, isAhead }) => {
+          this.scansAhead.push(isAhead);
           this.scans.push(scan);
           if (this.scanMs > 0) vi.advanceTimersByTime(this.scanMs);
           return this.scan;
@@ -305,6 +314,115 @@ test.each([
     expect((await rig.terms())?.lacksCopy(WARM)).toBe(lacksCopy);
   },
 );
+
+test.each([true, false])(
+  'a survey says whether it only serves a copy ahead: %s',
+  async (isAhead) => {
+    const rig = new Rig();
+    if (isAhead) rig.service.noteOnlyAhead(JOB);
+    await rig.terms();
+    expect(rig.scansAhead).toEqual([isAhead]);
+  },
+);
+
+describe('the dependencies of a new work tree', () => {
+  const BYTES = 400e6;
+  const SIBLING: Project = { root: '/main', key: '2'.repeat(32), kind: 'git' };
+  const lackingModules = (bytes: number) => ({
+    ...lacking(PROJECT_BYTES),
+    installedBytes: new Map([['node_modules', bytes]]),
+  });
+  const WITH_MODULES: Survey = {
+    ...SURVEY,
+    sharedGit: { folder: '/main/.git', isLinked: true },
+    dependencies: ['node_modules'],
+    installed: [
+      { folder: 'node_modules', hasMachineCode: false, needsOwnPath: false, interpreter: null },
+    ],
+    lockfiles: ['package-lock.json'],
+    hashesByLockfile: new Map([['package-lock.json', 'one']]),
+    costsWithoutTree: lackingModules(BYTES),
+  };
+
+  /** The warm node has the tree of another work tree. */
+  function rigWithSibling(survey: Partial<Survey> = {}, terms: Partial<TreeTerms> = {}): Rig {
+    const rig = new Rig();
+    rig.receiver = BEST_RECEIVER;
+    rig.scan = ok(WITH_MODULES);
+    const sent = { node: WARM, tree: '1', installed: ['node_modules'], prepared: [], ...terms };
+    const sibling = { project: SIBLING, survey: { ...WITH_MODULES, ...survey } };
+    rig.service.siblingCopies.noteFilled(sibling, sent as TreeTerms);
+    rig.registry.noteSent(rig.project, SELF);
+    rig.registry.noteSent(SIBLING, WARM);
+    return rig;
+  }
+  const copyOn = async (rig: Rig, node = WARM) => (await rig.terms())?.siblingCopyOn?.(node);
+
+  test('count as a local copy if a sibling there has the same lockfile', async () => {
+    const copy = await copyOn(rigWithSibling());
+    expect(copy).toEqual({ bytes: BYTES, bytesPerS: UNMEASURED_BYTES_PER_S });
+  });
+
+  test('are still known to be there after a restart', () => {
+    const rig = rigWithSibling();
+    const restarted = new ProjectRegistry(join(rig.home, 'projects.json'), silentLogger);
+    expect(restarted.installsOfOthers(rig.project, WARM)).toMatchObject([
+      { prints: [expect.any(String)] },
+    ]);
+  });
+
+  test.each<{ sibling: string; survey?: Partial<Survey>; terms?: Partial<TreeTerms> }>([
+    {
+      sibling: 'has another lockfile',
+      survey: { hashesByLockfile: new Map([['package-lock.json', 'two']]) },
+    },
+    {
+      sibling: 'is of another repository',
+      survey: { sharedGit: { folder: '/other/.git', isLinked: false } },
+    },
+    { sibling: 'lies on another node', terms: { node: COLD } },
+    { sibling: 'has installed its own', terms: { prepared: ['node_modules'] } },
+    { sibling: 'is a private tree', terms: { tree: '2' } },
+  ])('cross the link if the sibling $sibling', async ({ survey, terms }) => {
+    expect(await copyOn(rigWithSibling(survey, terms))).toMatchObject({ bytes: 0 });
+  });
+
+  test.each<{ when: string; arrange: (rig: Rig) => unknown }>([
+    { when: 'the node has another platform', arrange: (rig) => (rig.receiver = null) },
+    {
+      when: 'the sibling is removed',
+      arrange: (rig) => rig.registry.noteTreeRemoved(SIBLING, WARM),
+    },
+    { when: 'the sibling has expired', arrange: () => vi.setSystemTime(Date.now() + 2 * DAY_MS) },
+    {
+      when: 'they replace an older install',
+      arrange: (rig) => {
+        rig.registry.noteSent(rig.project, WARM);
+        rig.scan = ok({ ...WITH_MODULES, costsWithTree: [lacking(0), lackingModules(BYTES / 2)] });
+      },
+    },
+  ])('count as no local copy when $when', async ({ arrange }) => {
+    const rig = rigWithSibling();
+    arrange(rig);
+    expect(await copyOn(rig)).toMatchObject({ bytes: 0 });
+  });
+
+  test.each([
+    { round: 'a slow round', isAhead: false, ms: 40_000, bytesPerS: 10e6 },
+    { round: 'a quick copy ahead', isAhead: true, ms: 2000, bytesPerS: 200e6 },
+    {
+      round: 'a copy ahead that may have rested',
+      isAhead: true,
+      ms: 40_000,
+      bytesPerS: UNMEASURED_BYTES_PER_S,
+    },
+  ])('are copied at $bytesPerS bytes a second after $round', async ({ isAhead, ms, bytesPerS }) => {
+    const rig = rigWithSibling();
+    const outcome = { copiedThere: { bytes: BYTES, ms } } as RoundOutcome;
+    rig.service.siblingCopies.noteRound({ node: WARM, isAhead } as RoundRequest, outcome);
+    expect(await copyOn(rig)).toMatchObject({ bytesPerS });
+  });
+});
 
 /** A project whose newest `dist` is on the warm node, which lacks 7 bytes. */
 function rigWithProductsElsewhere(): Rig {

@@ -16,6 +16,7 @@ function fakeSync({ runsInTree = true, notStarted = [] as string[] }): ProjectSy
     sync: { openChannelTo: ignore, begin: ignore, abort: ignore },
     projectOf: () => null,
     recipientsOfSentFiles: () => [],
+    noteOnlyAhead: () => undefined,
     returns: {
       nodeOf: () => (runsInTree ? BETA : null),
       otherPathOf: () => null,

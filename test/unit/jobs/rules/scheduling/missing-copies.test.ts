@@ -48,6 +48,16 @@ test('a command goes to a node that is twice as fast once that has the copy', ()
   expect(placed({ workspace: { bytesTo: () => 0, lacksCopy: () => false } }).node).toBe('beta');
 });
 
+test('a command goes to a node that copies most files quickly from another work tree', () => {
+  const siblingCopyOn = () => ({ bytes: 195 * MB, bytesPerS: 200 * MB });
+  expect(placed({ workspace: { siblingCopyOn } }).node).toBe('beta');
+});
+
+test('a node that would copy slowly from another work tree gets its copy ahead', () => {
+  const siblingCopyOn = () => ({ bytes: 195 * MB, bytesPerS: 20 * MB });
+  expect(placed({ workspace: { siblingCopyOn } }).copies).toMatchObject([{ node: idOf('beta') }]);
+});
+
 test('the copy is ordered after the start of the command that stays', () => {
   const { effects } = placed().world;
   expect(effects.slice(-2)).toMatchObject([
