@@ -5,7 +5,7 @@ import type { Home } from './home-paths.ts';
  * the heap's limit. With 4 MB, full collections cost a forwarded port a third of its rate. It also
  * saves memory during a sync (measured).
  */
-export const YOUNG_SPACE = '--max-semi-space-size=1';
+const YOUNG_SPACE = '--max-semi-space-size=1';
 /**
  * First limit of the heap, in MB. About 25 MB of it are live. With 48, a first copy takes 7 % more
  * processor time and 20 MB less memory, and 128 gains nothing further (measured).

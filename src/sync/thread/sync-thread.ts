@@ -1,5 +1,4 @@
 import { join } from 'node:path';
-import { setFlagsFromString } from 'node:v8';
 import { Worker } from 'node:worker_threads';
 import {
   type Logger,
@@ -32,11 +31,6 @@ const HEAP_MB_MAX = 1536;
  * slows it down.
  */
 const YOUNG_HEAP_MB_MAX = 12;
-/**
- * The daemon's flag for a small young generation would overrule that bound. V8 reads the flag only
- * when it makes a heap, so the daemon's own keeps its size when the flag is taken back.
- */
-const NO_YOUNG_SPACE_FLAG = '--max-semi-space-size=0';
 /** A disk that does not answer must not keep the daemon from starting. */
 const LOCKS_WAIT_MS_MAX = 5000;
 
@@ -186,7 +180,6 @@ function startWorker(options: SyncThreadOptions): Worker {
   const { workerUrl, heapMb = HEAP_MB_MAX } = options;
   const { folder, home, env, user, quotaBytes } = options;
   const trail = syncThreadPosition.renew();
-  setFlagsFromString(NO_YOUNG_SPACE_FLAG);
   return new Worker(workerUrl, {
     name: 'workspace',
     workerData: {

@@ -1,6 +1,4 @@
-import { setFlagsFromString } from 'node:v8';
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { YOUNG_SPACE } from '../../../../src/settings/daemon-flags.ts';
 import {
   CALLS_OPEN_MAX,
   STOP_MS_MAX,
@@ -50,14 +48,6 @@ describe('the sync thread', () => {
   afterEach(async () => {
     vi.useRealTimers();
     await Promise.all(started.splice(0).map(async (thread) => thread.stop()));
-  });
-
-  it("the sync thread has as large a heap under the daemon's flags as without them", async () => {
-    const code = `reply(process.getBuiltinModule('node:v8').getHeapStatistics().heap_size_limit)`;
-    const heapOfNewThread = () => threadWith(code).files.serve(ORIGIN, new Uint8Array());
-    const withoutFlags = await heapOfNewThread();
-    setFlagsFromString(YOUNG_SPACE);
-    expect(await heapOfNewThread()).toBe(withoutFlags);
   });
 
   it('the sync thread gets a copy of bytes that share their memory with others', async () => {
