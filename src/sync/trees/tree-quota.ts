@@ -210,10 +210,11 @@ export class TreeQuota {
 
 const isOnlyAhead = ({ record }: Tree): boolean => record.isOnlyAhead === true;
 
-/** A disk that reports no size has room. */
+/** As in `df`, the blocks that are kept for root are no part of the disk. */
 function leavesFree(folder: string, bytes: number, share: number): boolean {
-  const { blocks, bsize } = statfsSync(folder);
-  return freeDiskSpace(folder).bytes - bytes >= blocks * bsize * share;
+  const { blocks, bfree, bavail, bsize } = statfsSync(folder);
+  const usableBytes = (blocks - bfree + bavail) * bsize;
+  return freeDiskSpace(folder).bytes - bytes >= usableBytes * share;
 }
 
 function roomForCommand({ meta }: Tree): number {

@@ -9,7 +9,7 @@ import { GIB, KIB, MIB } from '../../../src/util/units.ts';
 import { RoundTrips } from '../../fixtures/round-trips.ts';
 import { temporaryFolders, writeTree } from '../../fixtures/temporary-folder.ts';
 
-const disk = vi.hoisted(() => ({ bsize: 1, blocks: 0, bavail: 0 }));
+const disk = vi.hoisted(() => ({ bsize: 1, blocks: 0, bfree: 0, bavail: 0 }));
 vi.mock('node:fs', async (real) => ({ ...(await real<object>()), statfsSync: () => disk }));
 
 const temporary = temporaryFolders();
@@ -34,7 +34,7 @@ describe('a copy that is sent ahead', () => {
   const NODES = ['origin', 'executor'];
 
   function newNode(freeBytes = 50 * GIB) {
-    Object.assign(disk, { blocks: 100 * GIB, bavail: freeBytes });
+    Object.assign(disk, { blocks: 100 * GIB, bfree: freeBytes, bavail: freeBytes });
     const started = new Map<string, ExecutorOperations | OriginOperations>();
     const trips = new RoundTrips(temporary(), null, (node, make) => {
       const made = make();
@@ -73,6 +73,12 @@ describe('a copy that is sent ahead', () => {
     expect(fault).toEqual(
       row.fault && { ...row.fault, message: expect.stringMatching(row.fault.message) },
     );
+  });
+
+  it('counts no blocks that are kept for root as part of the disk', async () => {
+    const { trips } = newNode(19 * GIB);
+    disk.bfree += 10 * GIB;
+    expect((await trips.sendAhead(projectOf(1))).fault).toBeNull();
   });
 
   it('removes no tree', async () => {
