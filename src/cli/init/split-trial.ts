@@ -1,4 +1,4 @@
-// Finds out by one split run whether `[split] auto` would gain time for a suite.
+// Finds out by a trial whether `[split] auto` would gain time for a suite.
 import type { ComparedRun, Comparison } from '../../client/compare/comparison.ts';
 import type { RunObject } from '../../client/types.ts';
 import { gainsAt, hasGained, isClearlyQuicker, SUITE_MS_MIN } from '../../split/gains.ts';
@@ -7,6 +7,9 @@ import { splitJobOf } from '../../split/split-job.ts';
 import { formatDuration, MeshError, sumOf } from '../../util/index.ts';
 import type { Choice } from './choices.ts';
 import { say, type Session, specOf } from './session.ts';
+
+/** A first split run has to guess how long each file takes, so it may gain far less than later ones. */
+const TRIAL_RUNS_MAX = 2;
 
 /** A suite that has passed alike on several nodes. */
 interface AgreedSuite extends Pick<Choice, 'line' | 'synonyms'> {
@@ -31,7 +34,8 @@ export function describeTrial({ line, runs, whole }: AgreedSuite): string {
   const wholeTime = formatDuration(whole.duration_ms);
   // At best, each node takes a share by its speed, and all end together.
   const bestTime = formatDuration(1 / sumOf(runs, (run) => 1 / run.duration_ms));
-  return `\`${line}\` takes ${wholeTime}. Split among ${runs.length} nodes, it may take only ${bestTime}. A trial takes up to about ${wholeTime}.`;
+  const trialTime = formatDuration(TRIAL_RUNS_MAX * whole.duration_ms);
+  return `\`${line}\` takes ${wholeTime}. Split among ${runs.length} nodes, it may take only ${bestTime}. A trial takes up to about ${trialTime}.`;
 }
 
 export async function hasGainedBefore(
@@ -54,8 +58,24 @@ export async function paysToSplit(session: Session, suite: AgreedSuite): Promise
   return splitMs !== null;
 }
 
-/** Runs the suite split. Null unless that gives the same counts, and is clearly quicker. */
-async function timeOfGainingRun(
+/** Null unless the split runs give the same counts, and one of them is clearly quicker. */
+async function timeOfGainingRun(session: Session, suite: AgreedSuite): Promise<number | null> {
+  const wholeMs = suite.whole.duration_ms;
+  for (let run = 1; run <= TRIAL_RUNS_MAX; run++) {
+    const splitMs = await timeOfSplitRun(session, suite);
+    if (splitMs === null) return null;
+
+    const times = `${formatDuration(splitMs)} instead of ${formatDuration(wholeMs)}`;
+    say(session, `  It gave the same counts, in ${times}.`);
+    if (isClearlyQuicker(splitMs, wholeMs)) return splitMs;
+    if (run < TRIAL_RUNS_MAX) say(session, '  It runs again, now that its times are known.');
+  }
+  say(session, '  That gains too little.');
+  return null;
+}
+
+/** Null unless the run gives the same counts as the whole one. */
+async function timeOfSplitRun(
   session: Session,
   { line, whole }: AgreedSuite,
 ): Promise<number | null> {
@@ -85,12 +105,5 @@ async function timeOfGainingRun(
     say(session, '  It did not give the same counts, so the suite stays whole.');
     return null;
   }
-
-  const isQuicker = isClearlyQuicker(run.duration_ms, whole.duration_ms);
-  const times = `${formatDuration(run.duration_ms)} instead of ${formatDuration(whole.duration_ms)}`;
-  say(
-    session,
-    `  It gave the same counts, in ${times}.${isQuicker ? '' : ' That gains too little.'}`,
-  );
-  return isQuicker ? run.duration_ms : null;
+  return run.duration_ms;
 }

@@ -24,7 +24,8 @@ const AUTO = '[split]\nauto = true\n';
 const PAYING = {
   mode: 'ask' as Mode,
   wholeMs: 16_000,
-  splitMs: 9000,
+  /** The times of the split runs, in their order. */
+  splitMs: [9000],
   passed: 8,
   answers: ['', ''],
   settings: null as string | null,
@@ -43,7 +44,7 @@ async function afterOffer(given: Partial<typeof PAYING> = {}) {
   const file = join(root, '.meshwork.toml');
   if (settings !== null) writeFileSync(file, settings);
   const home = homeAt(folder());
-  const timesMs = [splitMs, otherMs];
+  const timesMs = [...splitMs, otherMs, otherMs];
   const submit = () => ({
     result: Promise.resolve({ success: true, duration_ms: timesMs.shift() }),
   });
@@ -72,6 +73,7 @@ async function afterOffer(given: Partial<typeof PAYING> = {}) {
 
 it.each([
   { when: 'a split run gives the same counts in half the time', trial: {} },
+  { when: 'only the second split run gains', trial: { splitMs: [16_000, 11_000] } },
   {
     when: 'a second suite of 20 s gains nothing',
     trial: { otherMs: 20_000, answers: ['', '', ''] },
@@ -81,8 +83,8 @@ it.each([
 });
 
 it.each([
-  { when: 'the suite takes 10 s', trial: { wholeMs: 10_000, splitMs: 5000 } },
-  { when: 'the split run gains a tenth', trial: { splitMs: 14_400 } },
+  { when: 'the suite takes 10 s', trial: { wholeMs: 10_000, splitMs: [5000] } },
+  { when: 'both split runs gain a tenth', trial: { splitMs: [14_400, 14_400] } },
   { when: 'the split run passes fewer tests', trial: { passed: 7 } },
   {
     when: 'a second suite of 40 s gains nothing',
