@@ -22,7 +22,7 @@ export const READING_MS = 30_000;
 const TRIES_OF_CHOICE = 5;
 const BUSY_LOOPS = 3;
 /** A copy rests while commands run here, so it may take many times as long as usual. */
-const COPY_MS_MAX = 120_000;
+const COPY_MS_MAX = 300_000;
 const COMMANDS_ALONE = 3;
 
 const CHECK_FILE = 'hashes.test.mjs';

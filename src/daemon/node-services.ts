@@ -165,7 +165,7 @@ export function buildServices(
   const drain = new DrainControl({ ...node, origin, loadReporter, ask });
   const upgrades = new UpgradeControl({ ...node, ask, runnerHost });
 
-  const syncThread = newSyncThread(setup);
+  const syncThread = newSyncThread(setup, later);
   const { files } = syncThread;
   const madeList = join(home.workspaces, MADE_LIST);
   const views = new PathViews({ user, madeList, elsewhere: launcher.elsewhere, log });
@@ -301,7 +301,7 @@ function newJoinAndLeave(node: Shared, later: Later): JoinAndLeave {
   });
 }
 
-function newSyncThread(setup: NodeSetup): SyncThread {
+function newSyncThread(setup: NodeSetup, later: Later): SyncThread {
   const { home, login, user, config, log } = setup;
   return new SyncThread({
     folder: home.workspaces,
@@ -310,6 +310,7 @@ function newSyncThread(setup: NodeSetup): SyncThread {
     user,
     quotaBytes: config.workspaces.quota_bytes,
     workerUrl: setup.workspaceWorkerUrl,
+    wantsRest: () => later().projects.firstCopies.shouldRest(),
     log,
   });
 }

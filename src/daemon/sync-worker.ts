@@ -3,10 +3,11 @@
 import { dirname } from 'node:path';
 import { inspect } from 'node:util';
 import { parentPort, workerData } from 'node:worker_threads';
-import { assert, setCommandHome } from '../util/index.ts';
+import { assert, isTable, setCommandHome } from '../util/index.ts';
 import { fullDiskFault } from '../platform/files/file-fault.ts';
 import { setHomeOfOutput } from '../platform/storage/room.ts';
 import { syncThreadPosition } from '../platform/thread-position.ts';
+import { threadRest } from '../sync/files/thread-rest.ts';
 import { ExecutorOperations } from '../sync/thread/executor-operations.ts';
 import { OriginOperations } from '../sync/thread/origin-operations.ts';
 import { setLeftoversFolder, removeLeftovers } from '../sync/repository/leftovers.ts';
@@ -44,7 +45,10 @@ async function run(op: string, args: readonly unknown[]): Promise<unknown> {
       (executor ??= new ExecutorOperations(settings));
     const operation: unknown = Reflect.get(target, op);
     assert(typeof operation === 'function', `the workspace thread has an operation "${op}"`);
-    return await Reflect.apply(operation, target, args);
+
+    const [request] = args;
+    const isAhead = isTable(request) && request['isAhead'] === true;
+    return await threadRest.during(isAhead, () => Reflect.apply(operation, target, args));
   } catch (error) {
     // An unexpected error is printed with its stack: the daemon logs the thread's stderr.
     if (codeOf(error) === 'internal') process.stderr.write(`${op}: ${inspect(error)}\n`);
@@ -53,6 +57,7 @@ async function run(op: string, args: readonly unknown[]): Promise<unknown> {
 }
 
 const calls = new ThreadCalls((message, transfer) => port.postMessage(message, transfer), run);
+threadRest.isWanted = async () => (await calls.call('wantsRest', [])) === true;
 
 // Operations stop at their last `await`, which is safe: a crash at any moment does no harm to any
 // file.

@@ -1,3 +1,5 @@
+import { threadRest } from './thread-rest.ts';
+
 /** An operation may block the other operations of the thread for this long. */
 const SLICE_MS = 30;
 
@@ -18,6 +20,7 @@ export class TimeSlice {
 
   async pause(): Promise<void> {
     await new Promise((resolve) => setImmediate(resolve));
+    await threadRest.takeIfDue();
     this.#sinceMs = performance.now();
   }
 

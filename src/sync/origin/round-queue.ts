@@ -328,11 +328,12 @@ const isAwaited = ({ why }: Demand): boolean => why !== 'tick' && why !== 'first
 const isPatient = ({ why }: Demand): boolean =>
   why === 'start' || why === 'installed' || why === 'first copy';
 
-/** A round that only starts need ends as soon as they are all given up, even within a call. */
-function paceOf(demands: readonly Demand[]): Demand['pace'] {
-  const signals = demands.flatMap(({ why, signal }) => (why === 'start' ? (signal ?? []) : []));
-  if (signals.length === demands.length) return (answering) => unlessGivenUp(answering, signals);
-  return demands.find((demand) => demand.pace !== undefined)?.pace;
+/** A round that only starts or copies need ends as soon as they are all given up, even within a call. */
+function signalsThatEnd(demands: readonly Demand[]): AbortSignal[] | null {
+  const signals = demands.flatMap(({ why, signal }) =>
+    why === 'start' || why === 'first copy' ? (signal ?? []) : [],
+  );
+  return signals.length === demands.length ? signals : null;
 }
 
 /**
@@ -345,7 +346,7 @@ function treeCallerFor(
   sending: SendingPace,
 ): { readonly callTree: CallTree; readonly hasScanAhead: boolean } {
   const timeoutMs = demands.some(isPatient) ? START_ROUND_TIMEOUT_MS : RETRIED_ROUND_TIMEOUT_MS;
-  const pace = paceOf(demands);
+  const signals = signalsThatEnd(demands);
   const onlyJob = jobs.length === 1 ? jobs[0] : undefined;
   const scanAhead =
     onlyJob?.stage === 'done' ? channel.takeExpected(attemptName(onlyJob), timeoutMs) : null;
@@ -357,7 +358,7 @@ function treeCallerFor(
 
     const wantsScanAhead = scanAhead !== null && call.length === 0;
     const answering = wantsScanAhead ? scanAhead() : channel.call(call, timeoutMs);
-    const answer = await (pace?.(answering) ?? answering);
+    const answer = await (signals === null ? answering : unlessGivenUp(answering, signals));
     noteAnswer();
 
     for (const { starting } of demands) {

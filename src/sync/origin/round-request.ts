@@ -64,8 +64,6 @@ export interface Demand {
   readonly lingersMs?: number;
   /** Aborts the round, unless another request shares it. */
   readonly signal?: AbortSignal;
-  /** Stands between the node's answers and the round, so that it can slow the round or end it. */
-  readonly pace?: (answering: Promise<Uint8Array>) => Promise<Uint8Array>;
 }
 
 export interface DueRound {

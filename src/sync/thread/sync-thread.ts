@@ -37,6 +37,8 @@ const LOCKS_WAIT_MS_MAX = 5000;
 interface SyncThreadOptions extends ThreadSettings {
   readonly workerUrl: URL;
   readonly log: Logger;
+  /** Whether a copy that is sent ahead should leave the processors to others now. */
+  readonly wantsRest?: () => boolean;
   readonly idleMs?: number;
   readonly heapMb?: number;
 }
@@ -134,9 +136,13 @@ export class SyncThread {
   }
 
   #launch(): Running {
-    const { log } = this.#options;
+    const { log, wantsRest } = this.#options;
     const worker = startWorker(this.#options);
-    const calls = new ThreadCalls((message, transfer) => worker.postMessage(message, transfer));
+    const answerOnlyQuestion = async (): Promise<boolean> => wantsRest?.() === true;
+    const calls = new ThreadCalls(
+      (message, transfer) => worker.postMessage(message, transfer),
+      answerOnlyQuestion,
+    );
 
     const onLost = (reason: string): void => {
       // Only the first event that tells of the thread's end counts, since `exit` follows `error`.

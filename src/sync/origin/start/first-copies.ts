@@ -13,7 +13,6 @@ import {
   type Result,
 } from '../../../util/index.ts';
 import { nowMs } from '../../../platform/machine-loop.ts';
-import { pause } from '../../../platform/pause.ts';
 import { Pending } from '../../../platform/pending-requests.ts';
 import type { JobSpec } from '../../../protocol/jobs/job-spec.ts';
 import { SHARED_TREE } from '../../../protocol/sync/tree-session.ts';
@@ -23,7 +22,6 @@ import { dependenciesTo, linkedRepositoryOf } from '../job-project.ts';
 import { fullQuotaNotice } from '../full-quotas.ts';
 import { reportRemovedAhead } from '../removed-work-trees.ts';
 import { projectKeyOf } from '../tree-jobs.ts';
-import { unlessGivenUp } from '../unless-given-up.ts';
 import type {
   JobStartsOptions,
   LeasedJob,
@@ -36,9 +34,8 @@ import { type CopyTarget, WantedCopies, type WantedCopy } from './wanted-copies.
 
 /** How often a copy that has to give way looks whether it may go on. */
 export const RESUME_MS = MS_PER_SECOND;
-/** While commands run here, the copy goes on only in the first WORK_MS of each PERIOD_MS. */
-export const WORK_MS = 100;
-export const PERIOD_MS = 400;
+/** The copy rests for this long after a command, too, since the next one may just be starting. */
+export const REST_AFTER_COMMAND_MS = MS_PER_SECOND;
 
 interface FirstCopiesOptions extends Pick<
   JobStartsOptions,
@@ -70,6 +67,7 @@ export class FirstCopies {
   readonly #grants = new Pending<JobId, Result<TreeGrant, string>, NodeId>();
   #isSending = false;
   #resumeTimer: NodeJS.Timeout | undefined;
+  #restsUntilMs = 0;
 
   constructor(options: FirstCopiesOptions) {
     this.#options = options;
@@ -89,6 +87,13 @@ export class FirstCopies {
       await this.#sendWanted();
     }
     this.#tellOfFullQuotas(job, targets);
+  }
+
+  /** A copy that has to give way must not rest, since it ends only at its next call. */
+  shouldRest(): boolean {
+    const { isRunningCommands, rounds } = this.#options;
+    if (isRunningCommands()) this.#restsUntilMs = nowMs() + REST_AFTER_COMMAND_MS;
+    return nowMs() < this.#restsUntilMs && !rounds.rightOfWay.signal.aborted;
   }
 
   #tellOfFullQuotas(job: JobId, targets: readonly CopyTarget[]): void {
@@ -187,22 +192,17 @@ export class FirstCopies {
     const destination = { grant, isOtherPlatform, placeDifference, sending, steps };
     const terms = treeTermsOf(leased, { ...scanned, scan }, destination);
 
-    const pace = (answering: Promise<Uint8Array>) => this.#pace(answering, signal);
-    const { fault, sent } = await rounds.run({ terms, why: 'first copy', signal, pace });
+    const demand = { terms, why: 'first copy', signal } as const;
+    const { fault, sent } = await rounds.run(demand);
     if (fault?.code === 'quota') projects.fullQuotas.noteRefused(node, scanned.project.key);
-    if (fault === null) projects.fullQuotas.noteSent(node, scanned.project.key, sent.bytes);
-    if (fault === null) projects.siblingCopies.noteFilled(scanned, terms);
-    return fault === null ? ok(sent) : err(fault.message);
-  }
+    if (fault !== null) return err(fault.message);
+    projects.fullQuotas.noteSent(node, scanned.project.key, sent.bytes);
+    projects.siblingCopies.noteFilled(scanned, terms);
 
-  /** A round has only a few calls under way, so it rests as long as their answers are withheld. */
-  async #pace(answering: Promise<Uint8Array>, signal: AbortSignal): Promise<Uint8Array> {
-    const answer = await unlessGivenUp(answering, [signal]);
-
-    const inPeriodMs = nowMs() % PERIOD_MS;
-    if (inPeriodMs >= WORK_MS && this.#options.isRunningCommands())
-      await pause(PERIOD_MS - inPeriodMs, signal);
-    return answer;
+    // The next round makes the node scan all that has arrived, which the first command would wait
+    // for. If this one fails, that command only takes longer.
+    if (sent.files > 0) await rounds.run(demand);
+    return ok(sent);
   }
 
   #conclude(copy: WantedCopy, sent: Result<SentFiles, string>, signal: AbortSignal): void {

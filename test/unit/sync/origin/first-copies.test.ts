@@ -1,11 +1,13 @@
 import { expect, test, vi } from 'vitest';
-import { PERIOD_MS, RESUME_MS, WORK_MS } from '../../../../src/sync/origin/start/first-copies.ts';
+import {
+  REST_AFTER_COMMAND_MS,
+  RESUME_MS,
+} from '../../../../src/sync/origin/start/first-copies.ts';
 import {
   FIRST_WAIT_MS,
   WAIT_FACTOR,
   WANTED_MS_MAX,
 } from '../../../../src/sync/origin/start/wanted-copies.ts';
-import { TreeChannel } from '../../../../src/sync/thread/tree-channel.ts';
 import { idOf } from '../../jobs/rules/scheduling/nodes.ts';
 import { awaited, type RoundsRig, roundsRigs } from './rounds-rig.ts';
 
@@ -175,21 +177,27 @@ test('a first copy that could not go on for long is given up', async () => {
   expect(await nodesSentToAfterwards(rig)).toEqual([]);
 });
 
-test.each([
-  { isRunningCommands: true, restsMs: PERIOD_MS - WORK_MS },
-  { isRunningCommands: false, restsMs: 0 },
-])(
-  'a first copy rests for $restsMs ms after its share of time, if commands run here: $isRunningCommands',
-  async ({ isRunningCommands, restsMs }) => {
-    const rig = newRig();
-    rig.isRunningCommands = isRunningCommands;
-    // The rig's round makes a call only to a silent node, which is given a voice here.
-    rig.silent.add('beta');
-    vi.spyOn(TreeChannel.prototype, 'call').mockResolvedValue(new Uint8Array(1));
-    await vi.advanceTimersByTimeAsync(PERIOD_MS - (performance.now() % PERIOD_MS) + WORK_MS);
+test('a first copy does not rest while no command runs here', () => {
+  expect(newRig().firstCopies.shouldRest()).toBe(false);
+});
 
-    const beganMs = Date.now();
-    await awaited(rig.stayHere(1));
-    expect(Date.now() - beganMs).toBe(restsMs + rig.roundMs);
-  },
-);
+test('a first copy rests while a command runs here, and for a moment after it', () => {
+  const rig = newRig();
+  rig.isRunningCommands = true;
+  const during = rig.firstCopies.shouldRest();
+  rig.isRunningCommands = false;
+  const justAfter = rig.firstCopies.shouldRest();
+  vi.advanceTimersByTime(REST_AFTER_COMMAND_MS);
+  expect([during, justAfter, rig.firstCopies.shouldRest()]).toEqual([true, true, false]);
+});
+
+test('a first copy does not rest while a command waits for a round', async () => {
+  const rig = newRig();
+  rig.isRunningCommands = true;
+  rig.roundMs = 1000;
+  const started = (await rig.submit(1))();
+  await vi.advanceTimersByTimeAsync(rig.roundMs / 2);
+  const whileWaiting = rig.firstCopies.shouldRest();
+  await awaited(started);
+  expect([whileWaiting, rig.firstCopies.shouldRest()]).toEqual([false, true]);
+});
