@@ -15,13 +15,14 @@ const END_MS_MAX = 3000;
 /** Only root has the folders of sshd and ip in the PATH. */
 export const SEARCH_PATH = `${process.env.PATH}:/usr/sbin:/sbin`;
 
-/** These variables slow each start of Node.js, or change how it runs. */
+/** These variables slow each start of Node.js or Python, or change how it runs. */
 export const ENVIRONMENT = {
   ...plainEnvironment(),
   PATH: SEARCH_PATH,
   NO_COLOR: '1',
   NODE_EXTRA_CA_CERTS: undefined,
   NODE_OPTIONS: undefined,
+  PYTHONDONTWRITEBYTECODE: undefined,
 };
 
 /** The first cores that this process may use. */
