@@ -1,4 +1,5 @@
 // Tells from its value whether a variable may be a secret, although it is not named like one.
+import { RecentMap } from '../../../util/index.ts';
 import { secretIn } from '../secrets/secret-contents.ts';
 import { isLocalhost } from './local-ports.ts';
 import {
@@ -64,8 +65,19 @@ export const isOpenLocalUrl = (value: string): boolean =>
 /** Package managers copy these from package.json, which is sent anyway. */
 const OF_PACKAGE_JSON = /^npm_(?:package_|lifecycle_)/;
 
+const PLAIN_KEPT_MAX = 1024;
+/** By name, the last value without a secret. Each job has the same variables judged several times. */
+const plainValues = new RecentMap<string, string>(PLAIN_KEPT_MAX);
+
 /** Whether the value of a variable holds a secret, whatever the variable is called. */
 export function holdsSecret(name: string, value: string): boolean {
+  if (plainValues.get(name) === value) return false;
+  if (showsSecret(name, value)) return true;
+  plainValues.set(name, value);
+  return false;
+}
+
+function showsSecret(name: string, value: string): boolean {
   if (hasKnownToken(value)) return true;
   if (OF_PACKAGE_JSON.test(name)) return false;
   if (hasLoginBeforeAt(value)) return true;
