@@ -3,8 +3,8 @@
 import { availableParallelism } from 'node:os';
 import { pause } from '../../platform/pause.ts';
 
-/** The thread's share of all cores. The main thread and the garbage collector add a third to it. */
-export const MACHINE_SHARE = 0.03;
+/** The thread's share of all cores. The main thread and the garbage collector add as much again. */
+export const MACHINE_SHARE = 0.02;
 /** So long at most does a command wait for a rest to end. */
 export const CHECK_MS = 50;
 
