@@ -46,7 +46,7 @@ function daemon({ isOnBattery = false, isCluster = false, lacksCopy = true, isOn
     store: { finished: new Map([[lastJob.job, lastJob]]) },
     history: { placeOf: (cwd: string) => ({ id: cwd, root: cwd, prefix: '' }) },
     prepare: async () => ({ ...submission, placement: { ...submission.placement, workspace } }),
-    projects: { firstCopies: { send }, finished: () => undefined },
+    projects: { firstCopies: { send }, noteOnlyAhead: () => undefined, finished: () => undefined },
   } as unknown as SharedState;
   return { shared, targets };
 }
