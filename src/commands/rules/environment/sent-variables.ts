@@ -23,6 +23,7 @@ import {
 import { holdsSecret } from './secret-values.ts';
 import { withoutServers } from './server-tools.ts';
 import {
+  choosesGpu,
   describesLoginMachine,
   describesMachine,
   fitsOnePlatform,
@@ -212,6 +213,7 @@ function whyWithheld(variable: Variable, submitter: Submitter): WithheldAs | nul
   if (decision === 'send') return isTooMuch ? 'tooMuch' : null;
 
   if (isOfEngineHere(name, submitter.variables)) return 'unlisted';
+  if (choosesGpu(name, value)) return 'ofMachine';
   if (describesMachine(name) || isProxyOnThisMachine(name, value))
     return seemsSetForCommand(variable, submitter) ? 'ofMachine' : 'unlisted';
   if (looksSecret(name, value))

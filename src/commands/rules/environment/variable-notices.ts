@@ -4,7 +4,6 @@ import { answerCommand } from '../secrets/answer-advice.ts';
 import { isProxy } from './local-ports.ts';
 import type { PassedOn } from './sent-variables.ts';
 import { choiceForSkipped } from './undecided-variables.ts';
-import { mayBeUserSet } from './variable-tables.ts';
 
 const NAMES_SHOWN_MAX = 5;
 const TOOLCHAIN_NAMES_SHOWN_MAX = 20;
@@ -83,7 +82,11 @@ export function noticesOf(
     ),
     noticeOf('sent only if the node has the places that they name', ifFound, remedyByOption),
     notSent('they are too long or too many', tooMuch, ''),
-    notSent('each node has its own', ofMachine.filter(mayBeUserSet), remedyByOption),
+    notSent(
+      'each node has its own',
+      ofMachine.filter((name) => !isProxy(name)),
+      remedyByOption,
+    ),
     aboutSecrets,
     aboutSkipped,
   ];

@@ -1,6 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { describe, expect, test } from 'vitest';
 import { translatePaths } from '../../../../../src/commands/rules/environment/named-paths.ts';
+import { undecidedVariables } from '../../../../../src/commands/rules/environment/undecided-variables.ts';
 import { noticesOf } from '../../../../../src/commands/rules/environment/variable-notices.ts';
 import {
   PASSED_CHARS_MAX,
@@ -53,6 +54,38 @@ describe('what goes to another node', () => {
     { TESTCONTAINERS_RYUK_DISABLED: 'true', DOCKER_BUILDKIT: '1' },
   ])('%o holds on any node, and is sent', (variables) => {
     expect(sent(variables)).toEqual(variables);
+  });
+
+  test.each<Record<string, string>>([
+    { CUDA_VISIBLE_DEVICES: '1' },
+    { CUDA_VISIBLE_DEVICES: '0,2' },
+    { CUDA_VISIBLE_DEVICES: 'GPU-8932f937' },
+    { ROCR_VISIBLE_DEVICES: '1' },
+  ])('%o chooses among the GPUs of this machine, and is not sent', (variables) => {
+    expect(sent(variables)).toEqual({});
+  });
+
+  test.each(['', '-1'])(
+    'CUDA_VISIBLE_DEVICES=%s hides the GPUs of any node, and is sent',
+    (value) => {
+      expect(sent({ CUDA_VISIBLE_DEVICES: value })).toEqual({ CUDA_VISIBLE_DEVICES: value });
+    },
+  );
+
+  const SECOND_GPU = { CUDA_VISIBLE_DEVICES: '1' };
+
+  test('the index of a GPU is sent by --env', () => {
+    expect(sent(SECOND_GPU, { named: SECOND_GPU })).toEqual(SECOND_GPU);
+  });
+
+  test('the index of a GPU keeps no command here', () => {
+    expect(undecidedVariables(submitter(SECOND_GPU))).toEqual([]);
+  });
+
+  test('a notice says how to send the index of a GPU', () => {
+    expect(noticesOf(filterEnv(submitter(SECOND_GPU))).notices).toEqual([
+      expect.stringMatching(/CUDA_VISIBLE_DEVICES; `--env NAME`/),
+    ]);
   });
 
   test('a variable of the login here is not sent if a skipped file sets it, too', () => {
