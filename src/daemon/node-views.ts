@@ -250,6 +250,7 @@ function nodeReport(
     ...reportedLoad(load),
     status: load?.overloaded === true ? 'overloaded' : 'healthy',
     capabilities: facts === null ? [] : capabilitiesOf(facts),
+    ...(facts !== null && facts.gpus.length > 0 ? { gpus: facts.gpus } : {}),
     labels: facts?.labels ?? {},
     version: facts?.version ?? null,
     roles: trust.members.get(id)?.roles ?? [],

@@ -166,6 +166,8 @@ export interface NodeReport extends ReportedLoad, ReportedSpeed {
   readonly slots: number | null;
   readonly status: 'healthy' | 'overloaded';
   readonly capabilities: readonly string[];
+  /** The names of its GPUs; present only if it has some. */
+  readonly gpus?: readonly string[];
   readonly labels: Readonly<Record<string, string>>;
   readonly addresses: readonly string[];
   /** Its address that the link uses; present only while there is one. */

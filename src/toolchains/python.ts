@@ -69,6 +69,8 @@ export const PYTHON_MANIFESTS: PackageManifests = {
 };
 /** These use a GPU if they find one, and mostly the CPU if not. */
 export const GPU_PACKAGE = /^(?:torch|jax|tensorflow(?:-gpu)?|cupy(?:-cuda\w+)?)$/;
+/** How the records of pip and conda begin for CUDA's runtime, which comes with such a package. */
+export const CUDA_RUNTIME = /^(?:nvidia_cuda_runtime|cuda-cudart|cudatoolkit)[-_]/;
 /** The programs that run a project's tests and scripts. */
 export const RUNS_PYTHON: ReadonlySet<string> = wordSet('python pytest py.test unittest coverage');
 

@@ -103,8 +103,8 @@ describe('status', () => {
       const types = Object.fromEntries(
         Object.entries(node).map(([key, value]) => [key, typeOf(value)]),
       );
-      // The figures of a link are there only once they are measured.
-      const { rtt_ms: _trip, link_bytes_per_s: _rate, ...always } = types;
+      // The figures of a link are there only once they are measured, and GPUs if the machine has some.
+      const { rtt_ms: _trip, link_bytes_per_s: _rate, gpus: _gpus, ...always } = types;
       expect(always).toEqual(
         node.name === 'peer'
           ? { ...NODE_KEYS, protocol: 'number', linked_at: 'string' }

@@ -231,11 +231,13 @@ function notesOf(node: NodeReport, isLocal: boolean): string {
   if (!node.roles.includes('run')) notes.push('submits only');
   // MESHWORK_FACTS_FILE sets its facts.
   if (node.facts === 'overridden') notes.push('facts overridden');
-  if (node.capabilities.includes('gpu')) notes.push('gpu');
   if (node.core_speed) notes.push(`core speed ${Math.round(node.core_speed)}`);
 
   const labels = Object.entries(node.labels).slice(0, LABELS_SHOWN_MAX);
   for (const [key, value] of labels) notes.push(`${key}=${value}`);
+  // These come last, since they are long, and a narrow terminal cuts the notes.
+  for (const [name, { length }] of Map.groupBy(node.gpus ?? [], (one) => one))
+    notes.push(length === 1 ? `gpu ${name}` : `gpu ${name} (${length})`);
   return escapeControls(notes.join(', '));
 }
 

@@ -137,9 +137,7 @@ export async function contentsOf(
   folder: string,
   reader: SmallFileReader,
 ): Promise<EnvironmentContents> {
-  const pythons = (await reader.names(join(folder, 'lib')))
-    .filter((name) => /^(?:python|pypy)\d/.test(name))
-    .toSorted();
+  const pythons = await pythonsOf(folder, reader);
   const sites = await Promise.all(pythons.map((python) => sitesOf(folder, python, reader)));
   const packages = await Promise.all(sites.flat().map((site) => packagesIn(site, reader)));
   // conda names each record NAME-VERSION-BUILD.json.
@@ -164,6 +162,19 @@ export async function contentsOf(
     hash: hash('sha256', evidence, 'hex').slice(0, ENVIRONMENT_HASH_CHARS),
     linkedFolders: linked.filter((path) => !holdsPath(realFolder, path)),
   };
+}
+
+/** The names in an environment's folders of packages, and those of conda's records. */
+export async function installedIn(folder: string, reader: SmallFileReader): Promise<string[]> {
+  const pythons = await pythonsOf(folder, reader);
+  const sites = await Promise.all(pythons.map((python) => sitesOf(folder, python, reader)));
+  const folders = [...sites.flat(), join(folder, 'conda-meta')];
+  return (await Promise.all(folders.map((one) => reader.names(one)))).flat();
+}
+
+async function pythonsOf(folder: string, reader: SmallFileReader): Promise<string[]> {
+  const names = await reader.names(join(folder, 'lib'));
+  return names.filter((name) => /^(?:python|pypy)\d/.test(name)).toSorted();
 }
 
 /** The folders from which an environment imports, with the system's if it was made to see them. */

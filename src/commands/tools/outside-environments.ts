@@ -124,6 +124,8 @@ async function callThatChooses(job: JobFolders, { calls, reader }: Caller): Prom
 interface WaysOutside {
   /** The ways by which the command's calls lead into environments outside of the project. */
   readonly seen: readonly WayIntoEnvironment[];
+  /** The ways into environments of the project. A tool such as uv finds its own without one. */
+  readonly inProject: readonly WayIntoEnvironment[];
   readonly usesProjectEnvironment: boolean;
 }
 
@@ -139,9 +141,9 @@ async function waysOutside(job: JobFolders, caller: Caller): Promise<WaysOutside
   const followed = caller.calls.filter((call) => !makesEnvironment(call)).map(follow);
   const found = (await Promise.all(followed)).flat();
 
+  const inProject = found.filter(({ isOfProject }) => isOfProject).map(({ way }) => way);
   // In `poetry run pytest` and `.venv/bin/python -m pytest`, the PATH's pytest is not meant.
-  const usesProjectEnvironment =
-    caller.calls.some(makesEnvironment) || found.some(({ isOfProject }) => isOfProject);
+  const usesProjectEnvironment = caller.calls.some(makesEnvironment) || inProject.length > 0;
   const seen = found
     .filter(({ isOfProject }) => !isOfProject)
     .filter(
@@ -149,7 +151,13 @@ async function waysOutside(job: JobFolders, caller: Caller): Promise<WaysOutside
         !usesProjectEnvironment || call.invocation.onPath || isCalledByPath(call.invocation),
     )
     .map(({ way }) => way);
-  return { seen, usesProjectEnvironment };
+  return { seen, inProject, usesProjectEnvironment };
+}
+
+/** The folders of the environments into which the command's calls lead, in the project or outside. */
+export async function environmentsEntered(job: JobFolders, caller: Caller): Promise<string[]> {
+  const { seen, inProject } = await waysOutside(job, caller);
+  return [...seen, ...inProject].map(({ folder }) => folder);
 }
 
 export async function runsPythonOfEnvironment(job: JobFolders, caller: Caller): Promise<boolean> {

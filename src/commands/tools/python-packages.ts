@@ -2,19 +2,22 @@
 // that `pip install --user` has put into the home. Without either, code runs on, and gives other results.
 import { join } from 'node:path';
 import type { SmallFileReader } from '../../platform/files/small-file-reader.ts';
+import { withParents } from '../../platform/files/with-parents.ts';
 import { SETTING_CHARS_MAX, SETTINGS_MAX, type ToolSettings } from '../../protocol/jobs/jobs.ts';
 import type { Facts } from '../../protocol/mesh/facts.ts';
 import {
+  CUDA_RUNTIME,
   GPU_PACKAGE,
   PYTHON_MANIFESTS,
   RUNS_PYTHON,
   userSitesOf,
 } from '../../toolchains/python.ts';
-import { namesOf } from '../../util/index.ts';
+import { holdsPath, namesOf } from '../../util/index.ts';
 import { manifestsOfCall } from '../database-clients.ts';
 import type { JobFolders } from '../outside-files.ts';
 import type { ClassLists } from '../rules/classes/class-lists.ts';
-import { runsPythonOfEnvironment } from './outside-environments.ts';
+import { installedIn } from './environment-folders.ts';
+import { environmentsEntered, runsPythonOfEnvironment } from './outside-environments.ts';
 import { mayRunLanguage, reachedAmong } from './program-use.ts';
 import type { Caller, ToolCall } from './tool-calls.ts';
 
@@ -43,15 +46,39 @@ async function declaredBy(calls: readonly ToolCall[], root: string, reader: Smal
 
 /** The dependency, such as torch, with which a test or script of the command would use a GPU. */
 export async function packageForGpu(
-  { calls, env, reader }: Caller,
+  caller: Caller,
   root: string,
   lists: ClassLists,
 ): Promise<string | undefined> {
+  const { calls, env, reader } = caller;
   const seesGpus = ({ variables }: ToolCall): boolean =>
     !HIDES_GPUS.test({ ...env, ...variables }['CUDA_VISIBLE_DEVICES'] ?? 'all');
-  const runs = reachedAmong(calls).filter((call) => mayRunLanguage(call, RUNS_PYTHON, lists));
-  const declared = await declaredBy(runs.filter(seesGpus), root, reader);
-  return declared.find((name) => GPU_PACKAGE.test(name));
+  const runs = reachedAmong(calls).filter(
+    (call) => mayRunLanguage(call, RUNS_PYTHON, lists) && seesGpus(call),
+  );
+  if (runs.length === 0) return undefined;
+
+  const declared = (await declaredBy(runs, root, reader)).find((name) => GPU_PACKAGE.test(name));
+  if (declared !== undefined) return declared;
+  return (await hasCudaRuntime(runs, root, caller)) ? "its environment's CUDA" : undefined;
+}
+
+/** No manifest names torch if it has come with another package, or by conda. */
+async function hasCudaRuntime(
+  runs: readonly ToolCall[],
+  root: string,
+  caller: Caller,
+): Promise<boolean> {
+  const entered = await environmentsEntered({ roots: [root], cwd: root }, caller);
+  // Tools such as uv and poetry find a `.venv` by themselves.
+  const ofTools = runs
+    .flatMap(({ folder }) => withParents(folder))
+    .filter((folder) => holdsPath(root, folder))
+    .map((folder) => join(folder, '.venv'));
+  const installed = await Promise.all(
+    [...new Set([...entered, ...ofTools])].map((folder) => installedIn(folder, caller.reader)),
+  );
+  return installed.flat().some((name) => CUDA_RUNTIME.test(name));
 }
 
 /** Those of the account's `python3`, by name. The folders of older Pythons are mostly leftovers. */

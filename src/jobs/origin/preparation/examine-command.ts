@@ -45,7 +45,7 @@ import type { TrackStore } from '../history/track-store.ts';
 import type { TriesByHand } from '../history/tries-by-hand.ts';
 import type { EnvironmentFilter } from '../sent-environment.ts';
 import { type CommandInProject, readCommand, workFormIn } from './command-in-project.ts';
-import { bareClientsOf, toolsMissingHere, whyItMustLeave } from './missing-here.ts';
+import { bareClientsOf, leavesForGpu, toolsMissingHere, whyItMustLeave } from './missing-here.ts';
 import { isTooShortToSend, type ShortCommandContext } from './short-commands.ts';
 import { type StateNeed, stateNeedsOf } from './state-needs.ts';
 
@@ -83,7 +83,7 @@ export interface PreparationContext
     | 'variablesNewToChecks'
   >;
   readonly triesByHand: Pick<TriesByHand, 'whyHere' | 'whyUneditedStays'>;
-  readonly origin: Pick<Origin, 'canRunHere' | 'candidates'>;
+  readonly origin: Pick<Origin, 'canRunHere' | 'candidates' | 'unseen'>;
   readonly servers: ServerAccess;
   readonly environments: Pick<
     EnvironmentFilter,
@@ -231,7 +231,9 @@ async function decideRouting(
 ): Promise<Routing> {
   const { spec, classified } = command;
   const bareClients = await bareClientsOf(command, context.probe);
-  const mustLeave = await whyItMustLeave(command, context.probe, bareClients);
+  const mustLeave = leavesForGpu(command, context.probe, context.origin)
+    ? 'requirement'
+    : await whyItMustLeave(command, context.probe, bareClients);
 
   const canRunHere = mustLeave === undefined;
   // If the build or the coverage that a command reads is on another node, its runs here were short

@@ -21,10 +21,12 @@ export async function withNeedOfGpu(
   const canRunHere = routing.isFreeToChoose && !caller.cannotRunHere && !caller.hasNoSlots;
   if (here === undefined || !hasNvidiaGpu(here) || !canRunHere) return terms;
 
+  const without = nodes.filter(({ facts }) => !hasNvidiaGpu(facts)).map(({ id }) => id);
+  if (without.length === 0) return terms;
+
   const used = await packageForGpu(caller, roots?.[0] ?? caller.cwd, projectLists);
   if (used === undefined) return terms;
 
-  const without = nodes.filter(({ facts }) => !hasNvidiaGpu(facts)).map(({ id }) => id);
   const text = `has no NVIDIA GPU, which ${used} would use here (CUDA_VISIBLE_DEVICES=-1 would allow it)`;
   return {
     ...terms,

@@ -4,7 +4,9 @@ import type { MustLeave } from '../../../commands/rules/placement-request.ts';
 import type { NodeProbe } from '../../../platform/machine/system-probe.ts';
 import { hasProgram } from '../../../protocol/mesh/facts.ts';
 import { requiredTools, toolsHere } from '../../executor/tools-here.ts';
+import { graphicsReasons } from '../../rules/scheduling/integrated-graphics.ts';
 import { isAutomatic } from '../../rules/scheduling/node-objections.ts';
+import type { Origin } from '../../rules/scheduling/origin.ts';
 import { requirementReasons } from '../../rules/scheduling/requirements.ts';
 import type { CommandInProject } from './command-in-project.ts';
 
@@ -70,6 +72,18 @@ export async function whyItMustLeave(
     (tool) => typedTools.includes(tool) || !containerTools.some(isHere),
   );
   return needed.every(isHere) ? undefined : 'containers';
+}
+
+/** Whether a job needs a GPU, and this machine's integrated graphics give way to a member's card. */
+export function leavesForGpu(
+  { spec }: CommandInProject,
+  probe: NodeProbe,
+  origin: Pick<Origin, 'candidates' | 'unseen'>,
+): boolean {
+  if (!isAutomatic(spec) || !spec.requires.capabilities.includes('gpu')) return false;
+  return (
+    graphicsReasons(spec.requires, probe.facts(), origin.candidates(), origin.unseen()).length > 0
+  );
 }
 
 export function mayMissEngine(

@@ -4,6 +4,7 @@ import type { Reason } from '../../../protocol/jobs/jobs.ts';
 import { hasBareClient } from '../../../protocol/mesh/facts.ts';
 import { type Candidate, isDrained, type NodeView, type UnseenMember } from './candidate.ts';
 import { fitVersions } from './fitting-versions.ts';
+import { graphicsReasons } from './integrated-graphics.ts';
 import {
   type JobHistory,
   type PlacementRequest,
@@ -67,6 +68,7 @@ export function assessNode(
     ...snapshotReasons(node, request),
     ...nestingReasons(node, request),
     ...requirementReasons(request.requires, node.facts, node.load, hasTool),
+    ...graphicsReasons(request.requires, node.facts, context.nodes, context.unseen),
   ];
   if (isAutomatic(request) && request.avoid?.includes(node.id) === true) {
     exclusions.push(reasonOf('other', 'is to be avoided: another copy runs there'));

@@ -106,7 +106,8 @@ export class Origin {
     const nodes = this.candidates();
     const self = nodes.find(({ isSelf }) => isSelf);
     if (self === undefined) return false;
-    return reasonsOf(assessNode(self, self, request, { nodes, rules, random })).length === 0;
+    const context = { nodes, unseen: this.unseen(), rules, random };
+    return reasonsOf(assessNode(self, self, request, context)).length === 0;
   }
 
   /** Where a command would go that is no job. No node is asked. */

@@ -64,6 +64,11 @@ describe('the table of status', () => {
     expect(rows.map((row) => row.slice(0, 6))).toEqual(['* zeta', '  alfa', '  beta']);
   });
 
+  test('the table of status names each GPU, and counts equal ones', () => {
+    const gpus = ['NVIDIA L4', 'NVIDIA L4', 'Tesla T4'];
+    expect(viewOf(status([node({ gpus })]))).toMatch(/ gpu NVIDIA L4 \(2\), gpu Tesla T4$/);
+  });
+
   test('the table of status notes the speed of a core', () => {
     expect(viewOf(status([node({ core_speed: 1240 })]))).toMatch(/ core speed 1240$/);
   });

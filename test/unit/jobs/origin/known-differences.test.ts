@@ -1,5 +1,5 @@
 /** What a prepared job knows of the ways in which another node would give another result. */
-import { realpathSync } from 'node:fs';
+import { chmodSync, realpathSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { otherSettings } from '../../../../src/commands/index.ts';
@@ -19,7 +19,7 @@ import type { Facts } from '../../../../src/protocol/mesh/facts.ts';
 import { type JobId, seededRandom } from '../../../../src/util/index.ts';
 import { lineSpec, SHIPPED } from '../../../fixtures/plain-spec.ts';
 import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
-import { candidate, FACTS } from '../rules/scheduling/nodes.ts';
+import { candidate, FACTS, NO_REQUIREMENTS } from '../rules/scheduling/nodes.ts';
 import { NEW_NODE } from './new-node.ts';
 
 const folder = temporaryFolders();
@@ -36,11 +36,14 @@ interface Desk {
   readonly tower?: Partial<Facts>;
   /** A program that this machine does not have. */
   readonly lacks?: string;
+  readonly needs?: string[];
 }
 
 function folderWith(files: Files = {}): string {
   const root = realpathSync(folder());
   writeTree(root, files);
+  for (const path of Object.keys(files))
+    if (path.includes('/bin/')) chmodSync(join(root, path), 0o755);
   return root;
 }
 
@@ -65,7 +68,7 @@ async function prepared(line: string, desk: Desk) {
     machineLists: defaultClassLists,
     probe: probe as NodeProbe,
     directories: { evidence: async () => ({}) } as unknown as LocalDirectories,
-    origin: { canRunHere: () => true, candidates: () => [self, tower] },
+    origin: { ...NEW_NODE.origin, canRunHere: () => true, candidates: () => [self, tower] },
     projects: {
       ...NEW_NODE.projects,
       mayLeave: () => true,
@@ -83,7 +86,8 @@ async function prepared(line: string, desk: Desk) {
     },
   };
   const env = { HOME: folderWith(desk.home), PATH: join(root, 'bin'), ...desk.env };
-  const spec = lineSpec(line, { cwd: root, target: { kind: 'any' }, sync: SHIPPED });
+  const requires = { ...NO_REQUIREMENTS, capabilities: desk.needs ?? [] };
+  const spec = lineSpec(line, { cwd: root, target: { kind: 'any' }, sync: SHIPPED, requires });
 
   const job = await prepareJob(JOB, spec, context, env);
   const placing = { nodes: [self, tower], rules: RULES, random: seededRandom(1) };
@@ -154,6 +158,65 @@ describe('a GPU', () => {
     { why: 'no dependency uses one', line: 'pytest', change: { project: {} } },
   ])('`$line` goes to tower whatever the GPU here, if $why', async ({ line, change }) => {
     expect((await prepared(line, { ...desk, ...change })).againstTower).toEqual([]);
+  });
+
+  it('a job that needs a GPU has to leave a machine with integrated graphics', async () => {
+    const swapped = { here: desk.tower ?? {}, tower: desk.here ?? {}, needs: ['gpu'] };
+    expect((await prepared('python train.py', swapped)).job.placement.mustLeave).toBe(
+      'requirement',
+    );
+  });
+
+  const virtualenv = (path: string, record: string): Files => ({
+    'requirements.txt': 'lightning\n',
+    [`${path}/pyvenv.cfg`]: '',
+    [`${path}/bin/python`]: '',
+    [`${path}/lib/python3.13/site-packages/${record}.dist-info/RECORD`]: '',
+  });
+  const CUDA_12 = 'nvidia_cuda_runtime_cu12-12.8.90';
+  const condaWith = (record: string): Desk => {
+    const environment = folderWith({ 'ml/bin/pytest': '', [`ml/conda-meta/${record}.json`]: '' });
+    return { ...desk, project: {}, env: { PATH: join(environment, 'ml/bin') } };
+  };
+
+  it.each([
+    { line: 'uv run pytest', path: '.venv', record: CUDA_12 },
+    { line: 'uv run pytest', path: '.venv', record: 'nvidia_cuda_runtime-13.0.96' },
+    { line: 'cd api && poetry run pytest', path: 'api/.venv', record: CUDA_12 },
+    { line: 'env/bin/python -m pytest', path: 'env', record: CUDA_12 },
+    { line: '. env/bin/activate && pytest', path: 'env', record: CUDA_12 },
+  ])('`$line` with $record in $path avoids a node without an NVIDIA GPU', async (row) => {
+    const project = virtualenv(row.path, row.record);
+    expect((await prepared(row.line, { ...desk, project })).againstTower).toEqual([
+      expect.stringContaining('has no NVIDIA GPU'),
+    ]);
+  });
+
+  it.each(['cuda-cudart-12.9.79-h5888daf_0', 'cudatoolkit-11.8.0-h4ba93d1_13'])(
+    'tests in a conda environment with %s avoid a node without an NVIDIA GPU',
+    async (record) => {
+      expect((await prepared('pytest', condaWith(record))).againstTower).toEqual([
+        expect.stringContaining('has no NVIDIA GPU'),
+      ]);
+    },
+  );
+
+  it.each<{ why: string; line: string; record?: string; change?: Desk }>([
+    { why: 'has no runtime of CUDA', line: 'uv run pytest', record: 'nvidia_ml_py-12.575.51' },
+    { why: 'is only used by a linter', line: 'uv run ruff check .' },
+    { why: 'is not used', line: 'cargo test' },
+    { why: 'sees no GPU', line: 'CUDA_VISIBLE_DEVICES=-1 uv run pytest' },
+    { why: 'is on a Mac', line: 'uv run pytest', change: { here: { gpus: ['Apple M3'] } } },
+  ])('`$line` goes to a node without a GPU if the environment $why', async (row) => {
+    const project = virtualenv('.venv', row.record ?? CUDA_12);
+    const { againstTower } = await prepared(row.line, { ...desk, project, ...row.change });
+    expect(againstTower).toEqual([]);
+  });
+
+  it('an active environment with CUDA does not count for tests in that of the project', async () => {
+    const active = condaWith('cudatoolkit-11.8.0-h4ba93d1_13');
+    const project = virtualenv('.venv', 'six-1.17.0');
+    expect((await prepared('uv run pytest', { ...active, project })).againstTower).toEqual([]);
   });
 });
 

@@ -33,7 +33,7 @@ export const NEW_NODE: Omit<PreparationContext, 'directories' | 'machineLists' |
     nodesUnfitForFirstTry: () => new Map(),
     nodesUnfitForGroup: () => new Map(),
   },
-  origin: { canRunHere: () => false, candidates: () => [] },
+  origin: { canRunHere: () => false, candidates: () => [], unseen: () => [] },
   servers: {
     sentToAnyNode: () => ({}),
     mayMention: async () => true,
