@@ -1,19 +1,12 @@
 import { z } from 'zod';
-import {
-  err,
-  isTable,
-  type MeshError,
-  nothingRun,
-  ok,
-  parseJson,
-  type Result,
-} from '../util/index.ts';
+import { err, isTable, type MeshError, nothingRun, ok, type Result } from '../util/index.ts';
 import type { OwnProgram } from '../split/split-job.ts';
 import type { SeenEnds } from '../client/seen-ends.ts';
 import { refusalReport } from '../client/run-reports.ts';
 import type { Caller } from './callers/callers.ts';
 import type { Client } from './callers/clients.ts';
 import type { DaemonConnection } from './daemon-connection.ts';
+import { fittedArguments } from './loose-arguments.ts';
 import type { OutputFiles } from './output/output-files.ts';
 import type { WithheldVariables } from './callers/withheld-variables.ts';
 import type { WorkingDirectory } from './callers/working-directory.ts';
@@ -109,11 +102,12 @@ export function defineTool<S extends z.ZodType>({
   emptyResult,
   ...facts
 }: ToolOptions<S>) {
+  const inputSchema = jsonSchemaOf(schema, 'input');
   return (server: ServerContext): Tool => ({
     ...facts,
-    inputSchema: jsonSchemaOf(schema, 'input'),
+    inputSchema,
     run: async (args, context) => {
-      const parsed = parseArguments(schema, args);
+      const parsed = parseArguments(schema, fittedArguments(args, inputSchema));
       if (!parsed.ok) return errorResult(parsed.error, emptyResult);
 
       try {
@@ -161,24 +155,13 @@ function finishedJobsIn(document: JsonDocument): string[] {
     .filter((id) => typeof id === 'string');
 }
 
-/** Copilot CLI sends a list or a table as JSON text if the argument's schema is a union. */
-export const orAsJsonText = <S extends z.ZodType>(union: S) =>
-  z.preprocess((given) => {
-    const parsed = typeof given === 'string' ? parseJson(given) : undefined;
-    return Array.isArray(parsed) || isTable(parsed) ? parsed : given;
-  }, union);
-
 const ISSUES_SHOWN_MAX = 5;
 
-/** Null counts as missing, because some clients send it for arguments that they leave out. */
 export function parseArguments<S extends z.ZodType>(
   schema: S,
   args: unknown,
 ): Result<z.output<S>, MeshError> {
-  const withoutNulls = isTable(args)
-    ? Object.fromEntries(Object.entries(args).filter(([, value]) => value !== null))
-    : args;
-  const parsed = schema.safeParse(withoutNulls ?? {});
+  const parsed = schema.safeParse(args ?? {});
   if (parsed.success) return ok(parsed.data);
 
   const known = schema instanceof z.ZodObject ? Object.keys(schema.shape) : [];

@@ -9,7 +9,7 @@ import { jobFacts, jobNameOf, jobNotices } from '../results/job-facts.ts';
 import { cancelSchema } from '../results/result-schemas.ts';
 import { charsMaxOf } from '../results/short-errors.ts';
 import { escaped, type JsonDocument } from '../results/shown-text.ts';
-import { defineTool, orAsJsonText, type ToolCall, type ToolResult } from '../tool.ts';
+import { defineTool, type ToolCall, type ToolResult } from '../tool.ts';
 import { jobId, NO_JOB } from './job-tools.ts';
 import { COMMANDS_MAX } from './run-arguments.ts';
 
@@ -25,11 +25,9 @@ export const jobCancel = defineTool({
   title: 'End jobs',
   description: `Ends a job, or a list of jobs, that runs or waits on any machine, and says how it ended. On a cluster, a process that it has detached may run on. Its output stays readable.`,
   arguments: z.strictObject({
-    job_id: orAsJsonText(
-      z.union([jobId, z.array(z.string()).min(1).max(COMMANDS_MAX)], {
-        error: 'give an id, or a list of ids',
-      }),
-    ),
+    job_id: z.union([jobId, z.array(z.string()).min(1).max(COMMANDS_MAX)], {
+      error: 'give an id, or a list of ids',
+    }),
   }),
   outputSchema: cancelSchema,
   readOnly: false,

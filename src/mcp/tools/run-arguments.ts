@@ -4,7 +4,6 @@ import { GLOB_CHARS_MAX, OUTPUT_GLOBS_MAX, PRIORITY_MAX } from '../../protocol/l
 import { CAPABILITIES_MAX, ENV_NAMES_MAX, PATH_CHARS_MAX } from '../../protocol/jobs/job-spec.ts';
 import type { Client } from '../callers/clients.ts';
 import type { DaemonSettings } from '../daemon-connection.ts';
-import { orAsJsonText } from '../tool.ts';
 
 /**
  * A call must accept at least 1,000 commands. The limit bounds the memory for one call's results.
@@ -30,8 +29,8 @@ export const cwdArgument = z
 
 const placementShape = {
   cwd: cwdArgument,
-  env: orAsJsonText(
-    z.union(
+  env: z
+    .union(
       [
         z.record(z.string(), z.string()),
         z.array(z.string()).max(ENV_NAMES_MAX).describe('NAME or NAME=VALUE'),
@@ -39,8 +38,7 @@ const placementShape = {
       {
         error: 'give {"NAME": "value"} or a list of NAME and NAME=VALUE',
       },
-    ),
-  )
+    )
     .optional()
     .describe('More variables.'),
   timeout_s: z

@@ -32,7 +32,7 @@ describe('the arguments of a call', () => {
     { args: { command: ['ls'] }, names: '`command`: ' },
     { args: { command: 'ls', timeout_s: 0 }, names: '`timeout_s`: ' },
     { args: { command: 'ls', requires_os: 'beos' }, names: '`requires_os`: ' },
-    { args: { command: 'ls', env: { A: 1 } }, names: '`env`: give {"NAME": "value"}' },
+    { args: { command: 'ls', env: { A: [1] } }, names: '`env`: give {"NAME": "value"}' },
     { args: { command: 'ls', auto_route: 'no' }, names: '`auto_route`: ' },
     { args: { command: 'ls', outputs: 'dist' }, names: '`outputs`: ' },
     { args: { command: 'ls', outputs: [''] }, names: '`outputs.0`: ' },
@@ -40,21 +40,6 @@ describe('the arguments of a call', () => {
   ])('the refusal of the arguments $args has $names', ({ args, names }) => {
     expect(fault(args)).toContain(names);
   });
-
-  it('the arguments of a call get their defaults where they are null or missing', () => {
-    expect(parseArguments(bashArguments, { command: 'ls', cwd: null, wait_s: null })).toEqual({
-      ok: true,
-      value: { command: 'ls', auto_route: true, background: false },
-    });
-  });
-
-  it.each([{ env: ['A=1', 'B'] }, { env: { A: '1' } }])(
-    'the variables $env are read from JSON text, and a command that looks like JSON is not',
-    ({ env }) => {
-      const args = { command: '[1]', env: JSON.stringify(env) };
-      expect(parseArguments(bashArguments, args)).toMatchObject({ value: { command: '[1]', env } });
-    },
-  );
 
   const repeated = (length: number): string[] => Array.from({ length }, () => 'ls');
 
