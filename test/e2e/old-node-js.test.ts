@@ -24,7 +24,11 @@ beforeAll(async () => {
   });
   project = mesh.folder('app');
   writeTree(project, {
-    Makefile: 'build:\n\t@echo "$$MESHWORK_HOME"\ntest:\n\t@echo "$$NODE_OPTIONS"\n',
+    Makefile: [
+      'build:\n\t@echo "$$MESHWORK_HOME"\n',
+      'test:\n\t@echo "$$NODE_OPTIONS"\n',
+      'check:\n\t@echo "job $$MESHWORK_JOB_ID"\n',
+    ].join(''),
     'setup.cjs': 'require("fs").appendFileSync(process.env.MARKS, process.argv[1] + "\\n");',
   });
   execFileSync('git', ['init', '-q'], { cwd: project });
@@ -171,6 +175,29 @@ describe.skipIf(node20 === null)('where the noted Node.js is of no use', () => {
     expect(typed(line, accountWith('/gone/node').withoutVolta)).toMatchObject({
       status: 0,
       stdout: 'all\n',
+    });
+  });
+});
+
+describe('where the Node.js of the shims exists, but no longer starts', () => {
+  /** Makes the shims on a Node.js, notes it, and breaks it, as an upgrade of a library may. */
+  function shellCodeOfBrokenShims(): string {
+    const node = join(folder(), 'node');
+    writeScript(node, `exec '${process.execPath}' "$@"`);
+    writeFileSync(`${node}.cjs`, `process.execPath = ${JSON.stringify(node)};`);
+    const { stdout } = typed(`'${node}' -r '${node}.cjs' "$CLI" shims bash`, variablesWith(null));
+
+    writeTree(mesh.node('desk').home, { 'node-js': `${node}\n` });
+    writeScript(node, 'echo "error while loading shared libraries" >&2; exit 127');
+    return stdout;
+  }
+
+  it('after `restart` on another Node.js, the shims of an open shell run a build as a job', () => {
+    const variables = variablesWith(dirname(process.execPath), { SHIMS: shellCodeOfBrokenShims() });
+    const line = 'eval "$SHIMS"; "$CLI" restart >&2 && make check </dev/null';
+    expect(typed(line, variables)).toMatchObject({
+      status: 0,
+      stdout: expect.stringMatching(/^job \w+/),
     });
   });
 });

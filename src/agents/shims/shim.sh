@@ -128,9 +128,11 @@ mw_runs_check() {
   return 1
 }
 
-# This succeeds if meshwork can be started. Its Node.js may have been replaced by another version, as with nvm.
+# This succeeds if meshwork can be started. The Node.js that the daemon has noted comes first, since `restart` may have left
+# a broken one behind. Either may have been replaced by another version, as with nvm.
 mw_has_meshwork() {
   [ -f "$mw_cli" ] || return
+  [ -O "$mw_home/node-js" ] && IFS= read -r mw_word <"$mw_home/node-js" && [ -x "$mw_word" ] && mw_node=$mw_word
   [ -x "$mw_node" ] || mw_node=$(/bin/sh "${mw_cli%/*}/find-node.sh" "$mw_cli" 2>/dev/null)
 }
 
