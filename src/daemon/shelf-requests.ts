@@ -1,9 +1,10 @@
+import { hash } from 'node:crypto';
 import { join, relative } from 'node:path';
 import { cliCommand, hasCode, type JobId, MeshError, messageOf, namesOf } from '../util/index.ts';
 import { changeCounts } from '../client/run-reports.ts';
 import type { OriginService } from '../jobs/index.ts';
 import { userFiles } from '../platform/files/user-files.ts';
-import type { ApiResults } from '../protocol/control-reports.ts';
+import type { ApiResults, UndoQuestion } from '../protocol/control-reports.ts';
 import type { ApiParams } from '../protocol/control-requests.ts';
 import { joinedChanges, NO_CHANGES } from '../protocol/sync/changes.ts';
 import {
@@ -11,6 +12,7 @@ import {
   settingsOf,
   type ShelvedJob,
   type UndoRequest,
+  type UndoScope,
   type Unshelved,
 } from '../sync/index.ts';
 import type { LocalProjects } from './local-projects.ts';
@@ -26,6 +28,8 @@ export interface ShelfRequestsOptions {
 type LateRound = Awaited<ReturnType<LocalProjects['returns']['catchUp']>> | null;
 
 type ShelfRequest = Omit<UndoRequest, 'scan' | 'paths'>;
+
+const OTHER_JOBS_SHOWN_MAX = 8;
 
 const isNoMatch = (error: unknown): boolean => hasCode(error, 'nothing_to_apply', 'bad_argument');
 
@@ -101,47 +105,74 @@ export class ShelfRequests {
 
   /**
    * Reverts a job's changes to its project's sources and to git, but keeps what was changed
-   * afterwards.
-   * @throws MeshError `shared_changes` if that would revert other jobs' changes unasked
+   * afterwards. If other jobs may have made some of them, it only asks.
    */
   async undo(params: ApiParams<'undo'>): Promise<ApiResults['undo']> {
-    const { cwd, paths, session } = params;
+    const { cwd, paths, session, consent } = params;
     await this.#options.projects.followRenamed(cwd);
     const name = params.job ?? (await this.#lastJobAt(cwd, session));
     const job = await this.#jobOf(name);
-    if (paths === undefined && params.with_others !== true) await this.#refuseShared(job, name);
 
-    const taken = await this.#applyOrUndo({ job, direction: 'undo' }, paths);
+    const mayAsk = paths === undefined && params.with_others !== true;
+    const scope = mayAsk ? await this.#undoScopeOf(job) : null;
+    const question = scope === null ? null : this.#questionOn(scope, job, name);
+    if (question !== null && question.consent !== consent) return question;
+    if (question === null && consent !== undefined && params.job === undefined)
+      throw unchangedError('job_ambiguous', 'the last job may be another by now: give its id');
+
+    // A round may come in between. What it brings of further jobs stays, like any later change.
+    const request = { job, direction: 'undo', onlyOfJobs: scope?.jobs } as const;
+    const taken = await this.#applyOrUndo(request, paths);
     if (taken === null) throw unchangedError('nothing_to_apply', this.#whyNotShelved(job));
     return { job: this.#loneJobOf(job), ...taken };
+  }
+
+  async #undoScopeOf(job: JobId): Promise<UndoScope> {
+    const { files, projects } = this.#options;
+    const [shelved] = await files.findShelved(job);
+    if (shelved === undefined) return { jobs: [], changed: '' };
+    return projects.rounds.rightOfWay.claimFor(files.undoScope(shelved));
   }
 
   /**
    * Nobody knows which of the jobs in one tree, or which item of a group, has made a change.
    * @param job the id by which the shelf knows the job
    * @param name the beginning of the id of the job, item or batch that the user means
+   * @returns null if no other job is concerned
    */
-  async #refuseShared(job: JobId, name: string): Promise<void> {
-    const { files, originJobs } = this.#options;
-    const [shelved] = await files.findShelved(job);
-    if (shelved === undefined) return;
-
-    const undone = new Set(await files.jobsUndoneWith(shelved));
+  #questionOn({ jobs, changed }: UndoScope, job: JobId, name: string): UndoQuestion | null {
+    const { originJobs } = this.#options;
+    const undone = new Set(jobs);
     const records = originJobs.records().filter((one) => undone.has(one.group ?? one.job));
     const prefix = name.toUpperCase();
-    const others = records
+    const others: string[] = records
       .filter((one) => ![one.job, one.group, one.batch].some((id) => id?.startsWith(prefix)))
-      .map((one) => `${one.job} (${one.command})`);
+      .map((one) => one.job);
 
     // The shelf may outlast a job's record. Such a job counts as an item of a batch that is named.
     const known = new Set<string>([job, ...records.map((one) => one.group ?? one.job)]);
     if (undone.has(job)) others.push(...undone.difference(known));
-    if (others.length === 0) return;
+    if (others.length === 0) return null;
 
-    throw unchangedError(
-      'shared_changes',
-      `job ${name} shared its tree, so the changes of these jobs would be taken back with it: ${namesOf(others)}`,
-    );
+    const meant = originJobs.find(prefix)[0]?.job ?? this.#loneJobOf(job);
+    // Ids rise with time. The newest come first, so a question that is asked again shows them.
+    others.sort().reverse();
+    const shown = others.slice(0, OTHER_JOBS_SHOWN_MAX);
+    const withCommands = shown.map((id) => {
+      const [record] = originJobs.find(id);
+      return record === undefined ? id : `${id} (${record.command})`;
+    });
+    return {
+      job: meant,
+      changed,
+      others: shown,
+      more: others.length - shown.length,
+      text:
+        `undoing job ${meant} would take back ${changed}. Some of that may be the work of jobs ` +
+        `that shared its tree: ${namesOf(withCommands, others.length, OTHER_JOBS_SHOWN_MAX)}. ` +
+        'Their other changes stay',
+      consent: hash('sha256', [meant, ...others].join()),
+    };
   }
 
   async diff({ job: name, cwd, offset = 0 }: ApiParams<'diff'>): Promise<ApiResults['diff']> {

@@ -450,6 +450,21 @@ export interface ApplyReport {
   readonly notices: readonly string[];
 }
 
+/** Nothing was undone, since other jobs may have made some of the changes. */
+export interface UndoQuestion {
+  /** The whole id of the job or batch that is to be undone. */
+  readonly job: string;
+  /** The names of what would be taken back, for people. */
+  readonly changed: string;
+  /** The ids of the first other jobs, and how many more there are. */
+  readonly others: readonly string[];
+  readonly more: number;
+  /** All of the above in sentences. */
+  readonly text: string;
+  /** A yes is another `undo` with this. */
+  readonly consent: string;
+}
+
 export interface DiffFile {
   readonly path: string;
   /** `conflict`: the job's version lost, and the patch leads from the winner to it. */
@@ -591,7 +606,7 @@ export interface ApiResults {
    * In `changes`, `returned` lists restored paths, `deleted` removed ones, and `conflicts` those
    * not undone.
    */
-  readonly undo: ApplyReport;
+  readonly undo: ApplyReport | UndoQuestion;
   readonly diff: DiffReport;
   readonly workspaces: WorkspacesReport;
   readonly workspaces_rm: {

@@ -201,6 +201,8 @@ export const apiRequestSchema = z.discriminatedUnion('method', [
     session: z.string().max(SUBMITTER_CHARS_MAX).optional(),
     /** The changes of jobs that shared its tree may go, too. Naming `paths` also allows that. */
     with_others: z.boolean().optional(),
+    /** From an `UndoQuestion` that got a yes. It allows that only for the jobs that were named. */
+    consent: z.hash('sha256').optional(),
   }),
   /**
    * `offset` is the index of the first file. The answer holds as many files as fit into a frame.

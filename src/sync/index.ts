@@ -45,6 +45,12 @@ export { TreeJobs } from './origin/tree-jobs.ts';
 export { storesIn } from './round/state/store-paths.ts';
 export type { Project } from './thread/executor-interface.ts';
 export type { ExecutorFiles } from './thread/executor-operations.ts';
-export type { ShelfTerms, ShelvedJob, Unshelved, UndoRequest } from './thread/origin-interface.ts';
+export type {
+  ShelfTerms,
+  ShelvedJob,
+  Unshelved,
+  UndoRequest,
+  UndoScope,
+} from './thread/origin-interface.ts';
 export type { ProjectFiles, RemovedWorkTree } from './thread/origin-operations.ts';
 export { SyncThread } from './thread/sync-thread.ts';

@@ -1,15 +1,7 @@
 // The requests that the page of `meshwork ui` sends, and how its server answers them.
 import { createHash } from 'node:crypto';
 import { z } from 'zod';
-import {
-  hasCode,
-  KIB,
-  MeshError,
-  namesOf,
-  nothingRun,
-  sharedRuns,
-  withoutShims,
-} from '../util/index.ts';
+import { KIB, MeshError, namesOf, nothingRun, sharedRuns, withoutShims } from '../util/index.ts';
 import type { ApiClient, ApplyReport, Check, JobRecord, Target } from '../client/types.ts';
 import { environmentOf, jobTemplateOf } from '../client/job-spec.ts';
 import { NO_IO } from '../client/job-session.ts';
@@ -35,9 +27,10 @@ const job = z.string();
 
 const actSchema = z.object({
   job,
-  action: z.enum(['cancel', 'again', 'apply', 'undo', 'undo_all']),
+  action: z.enum(['cancel', 'again', 'apply', 'undo']),
   seen: z.string(),
   path: z.string().optional(),
+  consent: z.string().optional(),
 });
 
 /**
@@ -126,7 +119,10 @@ async function readOutput(
   return { base64: kept.toString('base64'), attempt, nextOffset, hasEnded, isCut };
 }
 
-async function act(api: ApiClient, { job: id, action, seen, path }: Act): Promise<ActResult> {
+async function act(
+  api: ApiClient,
+  { job: id, action, seen, path, consent }: Act,
+): Promise<ActResult> {
   if (action === 'again') return { job: await runAgain(api, id, seen), lines: [] };
 
   if (action === 'cancel') {
@@ -134,21 +130,15 @@ async function act(api: ApiClient, { job: id, action, seen, path }: Act): Promis
     return { job: id, lines: ['The job was asked to end.'] };
   }
 
-  if (action === 'undo' || action === 'undo_all') return undo(api, id, action === 'undo_all');
+  if (action === 'undo') {
+    const answer = await api.call('undo', { job: id, cwd: '/', consent });
+    if ('consent' in answer) return { job: id, lines: [], question: answer };
+    return { job: id, lines: linesOf(answer, 'Taken back', 'Not taken back') };
+  }
 
   const paths = path === undefined ? {} : { paths: [path] };
   const applied = await api.call('apply', { job: id, ...paths });
   return { job: id, lines: linesOf(applied, 'Applied', 'In conflict') };
-}
-
-async function undo(api: ApiClient, id: string, withOthers: boolean): Promise<ActResult> {
-  try {
-    const undone = await api.call('undo', { job: id, cwd: '/', with_others: withOthers });
-    return { job: id, lines: linesOf(undone, 'Taken back', 'Not taken back') };
-  } catch (error) {
-    if (!hasCode(error, 'shared_changes')) throw error;
-    return { job: id, lines: [error.message], isShared: true };
-  }
 }
 
 function linesOf(

@@ -2,7 +2,7 @@
 // characters in texts.
 import type { StatsReport } from '../protocol/jobs/stats-report.ts';
 import type { Check } from '../protocol/doctor.ts';
-import type { DiffReport, NodeReport } from '../protocol/control-reports.ts';
+import type { DiffReport, NodeReport, UndoQuestion } from '../protocol/control-reports.ts';
 import type { JobRecord } from '../protocol/jobs/job-record.ts';
 import type { LoadSample } from '../protocol/jobs/job-query.ts';
 
@@ -99,12 +99,13 @@ export interface Output {
 
 export interface Act {
   readonly job: string;
-  /** `undo_all` also takes back the changes of the jobs that shared the tree. */
-  readonly action: 'cancel' | 'again' | 'apply' | 'undo' | 'undo_all';
+  readonly action: 'cancel' | 'again' | 'apply' | 'undo';
   /** The `digest` of the job as the page shows it. */
   readonly seen: string;
   /** An absolute path, which limits `apply` to one file. */
   readonly path?: string | undefined;
+  /** From the question of `undo` to which the user says yes. */
+  readonly consent?: string | undefined;
 }
 
 interface Exchange<Question, Answer> {
@@ -124,8 +125,7 @@ export interface ActResult {
   readonly lines: readonly string[];
   /** The job to show next. */
   readonly job: string;
-  /** Nothing was undone, since other jobs shared the tree. `lines` names them. */
-  readonly isShared?: true;
+  readonly question?: UndoQuestion;
 }
 
 export interface Invite {

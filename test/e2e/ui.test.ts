@@ -604,24 +604,52 @@ describe.skipIf(lacks('chromium'))('the page', () => {
     expect((await appliedAndUndone()).undone).toMatchObject({ text: 'first\n', envrc: false });
   });
 
-  it('the page names the jobs that shared a tree, and undoes them all only after a second click', async () => {
-    const made = (): string[] => ['one', 'two'].filter((name) => existsSync(join(cwd, name)));
+  /** Two jobs make a file each in one tree. Presses Undo for the first, and waits for the question. */
+  async function askedToUndo(one: string, two: string) {
+    const made = (): string[] => [one, two].filter((name) => existsSync(join(cwd, name)));
     const lineOf = (own: string, other: string): string =>
       `echo > ${own}; until [ -e ${other} ]; do sleep 0.1; done`;
-    const first = await begin('laptop', lineOf('one', 'two'));
-    const second = await begin('laptop', lineOf('two', 'one'));
+    const first = await begin('laptop', lineOf(one, two));
+    const second = await begin('laptop', lineOf(two, one));
     await Promise.all([endOf(desk, first), endOf(desk, second)]);
-    await openJob('echo > one');
-    onTestFinished(closeJob);
-    await reads(job()).toMatch(/their changes are among these.* Undo/);
+    await show(`echo > ${one}`);
+    await reads(job()).toMatch(/their changes may be among these.* Undo/);
 
     await press('Undo');
-    await textOnceItHas(job(), second);
+    await textOnceItHas(job(), `Take back these changes? ${one}, ${two}`);
+    return { made, second };
+  }
+
+  it('the page links to the jobs that shared a tree, and undoes their changes only after a yes', async () => {
+    const { made, second } = await askedToUndo('one', 'two');
+    await reads(job().locator(`.question [href="#job=${second}"]`)).toContain('echo > two');
     expect(made()).toEqual(['one', 'two']);
 
-    await press('Take them all back');
+    await press('Take the changes back');
     await textOnceItHas(job(), 'one taken back');
     expect(made()).toEqual([]);
+  });
+
+  it('the page closes the question of Undo after a no, and keeps the changes', async () => {
+    const { made } = await askedToUndo('left', 'right');
+    await press('Keep the changes');
+    await reads(job()).not.toContain('Take back these changes?');
+    expect(made()).toEqual(['left', 'right']);
+  });
+
+  it('the page asks again if a job that its question has not named has ended since', async () => {
+    const long = await begin('laptop', 'echo serving; sleep 613');
+    await until('it has begun', async () => (await logOf(desk, long)).includes('serving'));
+    await run('laptop', 'echo > named');
+    await show('sleep 613');
+    await press('Undo');
+    await textOnceItHas(job(), 'echo > named');
+
+    await run('laptop', 'echo > unnamed');
+    await press('Take the changes back');
+
+    await reads(job()).toMatch(/echo > unnamed|unnamed taken back/);
+    expect(['named', 'unnamed'].filter((name) => !existsSync(join(cwd, name)))).toEqual([]);
   });
 
   describe('with a light command as the latest job', () => {

@@ -6,6 +6,7 @@ import { MACHINE_TOOLS } from '../fixtures/bare-machine.ts';
 import { McpSession } from '../fixtures/mcp-client.ts';
 import { CLI, isAlive, startProgram, TestMesh } from '../fixtures/nodes.ts';
 import { sharedRun } from '../fixtures/shared-run.ts';
+import { logOf } from '../fixtures/side-steps.ts';
 import { until } from '../fixtures/until.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
 
@@ -371,14 +372,17 @@ it('job_undo without an id takes nothing if only another session has changed fil
   expect(madeIn(cwd)).toEqual(['b']);
 });
 
+/** Runs a line on tower in the background, and returns its job's id. */
+async function begin(cwd: string, line: string): Promise<string> {
+  const words = ['run', '--on', 'tower', '--background', '-n', '--', line];
+  return (await mesh.node('desk').must(words, { cwd })).trim();
+}
+
 /** Two jobs make the files `a` and `b` in one tree, and each waits for the file of the other. */
 async function overlappingJobs(name: string) {
   const cwd = project(name, 'true');
-  const submit = async (own: string, other: string): Promise<string> => {
-    const line = `echo > ${own}; until [ -e ${other} ]; do sleep 0.1; done`;
-    const words = ['run', '--on', 'tower', '--background', '-n', '--', line];
-    return (await mesh.node('desk').must(words, { cwd })).trim();
-  };
+  const submit = (own: string, other: string): Promise<string> =>
+    begin(cwd, `echo > ${own}; until [ -e ${other} ]; do sleep 0.1; done`);
   const job = await submit('a', 'b');
   const other = await submit('b', 'a');
   for (const one of [job, other]) await mesh.node('desk').must(['wait', one]);
@@ -406,6 +410,45 @@ it('job_undo names the jobs that shared its tree, and takes their work back only
 
   await call('job_undo', { job_id: job, with_others: true });
   expect(madeIn(cwd)).toEqual([]);
+});
+
+/** A short job has made `a` beside a long one, which makes `b` when it is told to end. */
+async function shortBesideLong(name: string) {
+  const cwd = project(name, 'true');
+  const desk = mesh.node('desk');
+  const gate = join(mesh.root, `${name}-gate`);
+  const long = await begin(cwd, `echo begun; until [ -e '${gate}' ]; do sleep 0.1; done; echo > b`);
+  await until('it has begun', async () => (await logOf(desk, long)).includes('begun'));
+  const endLong = async (): Promise<void> => {
+    writeFileSync(gate, '');
+    await desk.must(['wait', long]);
+  };
+  onTestFinished(endLong);
+
+  const short = await begin(cwd, 'echo > a');
+  await desk.must(['wait', short]);
+  return { cwd, short, long, endLong };
+}
+
+it('job_undo asks again if a job that its question has not named has ended since', async () => {
+  const { cwd, long } = await shortBesideLong('ended-since');
+  const call = await agentIn(cwd);
+  await call('job_undo', { job_id: long });
+  const third = await begin(cwd, 'echo > b');
+  await mesh.node('desk').must(['wait', third]);
+
+  const answer = await call('job_undo', { job_id: long, with_others: true });
+  expect(madeIn(cwd)).toEqual(['a', 'b']);
+  expect(answer).toMatchObject({ error: { message: expect.stringContaining(third) } });
+});
+
+it('`undo` of a short job beside a long one names only the files that it would take back', async () => {
+  const { cwd, short, endLong } = await shortBesideLong('short-beside-long');
+  await endLong();
+  expect(await typed(cwd, `meshwork undo ${short}`)).toContain('would take back a. ');
+
+  await typed(cwd, `meshwork undo --yes ${short}`);
+  expect(madeIn(cwd)).toEqual(['b']);
 });
 
 it('job_output knows the id that job_diff gives for a batch', async () => {

@@ -1,8 +1,8 @@
 // The commands for the changes that jobs have made: `diff`, `undo` and `apply`.
 import { resolve } from 'node:path';
-import { MeshError, cliCommand, hasCode, nothingChanged, pathWord } from '../../util/index.ts';
+import { MeshError, cliCommand, nothingChanged, pathWord } from '../../util/index.ts';
 import { currentFolder, shownFolder } from '../../platform/files/current-folder.ts';
-import type { ApplyReport, DiffFile, DiffReport } from '../../client/types.ts';
+import type { ApplyReport, DiffFile, DiffReport, UndoQuestion } from '../../client/types.ts';
 import {
   askDaemon,
   type CliCommand,
@@ -51,7 +51,10 @@ export function addShelfCommands(program: CliCommand): void {
     )
     .argument('[job]', lastJob)
     .argument('[path...]', 'take back only these files or folders')
-    .option('-y, --yes', 'also take back the changes of jobs that shared its tree, without asking')
+    .option(
+      '-y, --yes',
+      'do not ask if jobs that shared its tree may have made some of the changes',
+    )
     .example('meshwork undo', 'meshwork undo 01JD8Z3K src/main.c')
     .runs((context, first: string | undefined, rest: string[], options: UndoOptions) =>
       undoCommand(context, first === undefined ? [] : [first, ...rest], options),
@@ -94,24 +97,25 @@ export async function undoCommand(
   const selection = JOB_NAME.test(first)
     ? { job: first, ...pathsParamOf(rest) }
     : pathsParamOf(words);
-  const undo = (withOthers: boolean): Promise<ApplyReport> =>
-    askDaemon(connect, 'undo', { ...selection, cwd: currentFolder(), with_others: withOthers });
-
+  const cwd = currentFolder();
   // Without a job's name, the user means all the changes that were copied back last.
-  const report = await undo(yes || words.length === 0).catch(async (error: unknown) => {
-    if (!hasCode(error, 'shared_changes')) throw error;
-    await agreeToOthers(error, json);
-    return undo(true);
-  });
-  return printApplied(report, undoView, json);
+  const withOthers = yes || words.length === 0;
+  let answer = await askDaemon(connect, 'undo', { ...selection, cwd, with_others: withOthers });
+
+  // The daemon asks again if further jobs have brought changes while the user was thinking.
+  while ('consent' in answer) {
+    await agreeToOthers(answer, json);
+    answer = await askDaemon(connect, 'undo', { job: answer.job, cwd, consent: answer.consent });
+  }
+  return printApplied(answer, undoView, json);
 }
 
 /** @throws MeshError unless the person at the terminal says yes */
-async function agreeToOthers({ code, message }: MeshError, json: boolean): Promise<void> {
+async function agreeToOthers({ text }: UndoQuestion, json: boolean): Promise<void> {
   if (!canAsk(json))
-    throw new MeshError(code, `${message}. Name the paths to take back, or add --yes for all`);
-  printError(message);
-  await requireYes('Take them all back?');
+    throw nothingChanged('shared_changes', text, 'Name the paths to take back, or add --yes');
+  printError(text);
+  await requireYes('Take these changes back?');
 }
 
 /**

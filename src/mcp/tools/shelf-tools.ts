@@ -1,11 +1,11 @@
 import { z } from 'zod';
-import { cliCommand, hasCode, MeshError } from '../../util/index.ts';
+import { cliCommand, nothingChanged, RecentMap } from '../../util/index.ts';
 import type { DiffFile, DiffReport } from '../../client/types.ts';
 import { jobDiffSchema, jobUndoSchema } from '../results/result-schemas.ts';
 import { asManyAsFit, brief, briefChanges, briefNotices } from '../results/brief-fields.ts';
 import { fitText, type JsonDocument } from '../results/shown-text.ts';
 import { cwdArgument } from './run-arguments.ts';
-import { defineTool, type ToolCall } from '../tool.ts';
+import { defineTool, type ServerContext, type Tool, type ToolCall } from '../tool.ts';
 import { jobNameOf } from '../results/job-facts.ts';
 import { jobId } from './job-tools.ts';
 
@@ -64,39 +64,68 @@ function diffDocument(
   });
 }
 
-export const jobUndo = defineTool({
-  name: 'job_undo',
-  title: "Take back a job's changes",
-  description: `Takes back what a job on another machine did to the project's sources and branches. Later edits stay.`,
-  arguments: jobInProjectArguments.extend({
-    job_id: jobId.optional().describe('Default: your own last job that changed sources.'),
-    with_others: z.boolean().optional().describe('Also undo the jobs that shared its tree.'),
-  }),
-  outputSchema: jobUndoSchema,
-  readOnly: false,
-  emptyResult: { notices: [], job_id: null },
-  answer: async (args, call) => {
-    // A lost request is not repeated: without job_id, the second one could take back another job.
-    const daemon = await call.connection.daemon();
-    const jobAndCwd = await jobInProject(args, call);
-    const params = { ...jobAndCwd, session: call.caller.session, with_others: args.with_others };
-    const { job, changes, notices } = await daemon.api.call('undo', params).catch(throwWithRemedy);
-
-    const conflictNotices =
-      changes.conflicts.length === 0 ? [] : ['not all could be taken back: see changes.conflicts'];
-    const document = {
-      notices: briefNotices([...conflictNotices, ...notices]),
-      job_id: job,
-      changes: briefChanges(changes),
-    };
-    return { document };
-  },
+const undoArguments = jobInProjectArguments.extend({
+  job_id: jobId.optional().describe('Default: your own last job that changed sources.'),
+  with_others: z.boolean().optional().describe('Also undo the jobs that shared its tree.'),
 });
 
-function throwWithRemedy(error: unknown): never {
-  if (!hasCode(error, 'shared_changes')) throw error;
-  const remedy = 'If their work may go, too, call again with with_others true';
-  throw new MeshError(error.code, `${error.message}. ${remedy}`);
+/** The questions of `job_undo` that have had no yes so far, by the id of their job. */
+type OpenQuestions = Map<string, { readonly session: string; readonly consent: string }>;
+const OPEN_QUESTIONS_MAX = 100;
+
+export function jobUndo(server: ServerContext): Tool {
+  const questions: OpenQuestions = new RecentMap(OPEN_QUESTIONS_MAX);
+  return defineTool({
+    name: 'job_undo',
+    title: "Take back a job's changes",
+    description: `Takes back what a job on another machine did to the project's sources and branches. Later edits stay.`,
+    arguments: undoArguments,
+    outputSchema: jobUndoSchema,
+    readOnly: false,
+    emptyResult: { notices: [], job_id: null },
+    answer: async (args, call) => ({ document: await undo(args, call, questions) }),
+  })(server);
+}
+
+async function undo(
+  args: z.output<typeof undoArguments>,
+  call: ToolCall,
+  questions: OpenQuestions,
+): Promise<JsonDocument> {
+  // A lost request is not repeated: without job_id, the second one could take back another job.
+  const daemon = await call.connection.daemon();
+  const { session } = call.caller;
+  const selection = { ...(await jobInProject(args, call)), session };
+  const yes = args.with_others === true ? yesTo(questions, selection) : {};
+  const answer = await daemon.api.call('undo', { ...selection, ...yes });
+
+  if ('consent' in answer) {
+    questions.set(answer.job, { session, consent: answer.consent });
+    const remedy = `If that may go, call again with job_id "${answer.job}" and with_others true`;
+    throw nothingChanged('shared_changes', answer.text, remedy);
+  }
+
+  const { job, changes, notices } = answer;
+  questions.delete(job);
+  const conflictNotices =
+    changes.conflicts.length === 0 ? [] : ['not all could be taken back: see changes.conflicts'];
+  return {
+    notices: briefNotices([...conflictNotices, ...notices]),
+    job_id: job,
+    changes: briefChanges(changes),
+  };
+}
+
+/** After a question, `with_others` holds for the jobs that it has named. Otherwise it holds for all. */
+function yesTo(
+  questions: OpenQuestions,
+  { job, session }: { readonly job?: string; readonly session: string },
+): { readonly consent: string } | { readonly with_others: true } {
+  const [, question] =
+    [...questions].findLast(([id, asked]) =>
+      job === undefined ? asked.session === session : id.startsWith(job.toUpperCase()),
+    ) ?? [];
+  return question === undefined ? { with_others: true } : { consent: question.consent };
 }
 
 /**

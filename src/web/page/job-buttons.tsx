@@ -2,17 +2,18 @@
 import type { JSX } from 'preact';
 import { useRef, useState } from 'preact/hooks';
 import { messageOf } from '../../util/index.ts';
-import type { Act, ActResult, JobDetails } from '../api-types.ts';
+import type { Act, ActResult, JobDetails, Row } from '../api-types.ts';
 import type { JobRecord } from '../../protocol/jobs/job-record.ts';
-import { linkTo, Paragraph } from './elements.tsx';
+import { JobLink, linkTo, Message, Paragraph } from './elements.tsx';
 import { callApi } from './server.tsx';
-import type { DiffReport } from '../../protocol/control-reports.ts';
+import type { DiffReport, UndoQuestion } from '../../protocol/control-reports.ts';
 
 /**
  * The most conflicts that get a "Take the version that lost" button. Once one is applied, the next
  * gets its own.
  */
 const LOSERS_SHOWN_MAX = 10;
+const ASKED_AGAIN = 'Nothing was taken back, since the list of jobs has changed meanwhile.';
 
 /**
  * Ignores the second click of a double click, since another button may have replaced this one in
@@ -55,6 +56,46 @@ function ConfirmRerun({
   );
 }
 
+interface ConfirmUndoProps {
+  readonly question: UndoQuestion;
+  readonly rows: readonly Row[];
+  readonly onYes: () => unknown;
+  readonly onNo: () => unknown;
+}
+
+/** Asks before Undo takes back changes that other jobs may have made. */
+function ConfirmUndo({ question, rows, onYes, onNo }: ConfirmUndoProps): JSX.Element {
+  const { changed, others, more } = question;
+  const isOne = others.length === 1;
+  const linkOf = (id: string): JSX.Element => {
+    const row = rows.find((one) => one.id === id);
+    if (row !== undefined) return <JobLink row={row} />;
+    return (
+      <a href={linkTo({ id })}>
+        <Message text={`Job ${id}`} />
+      </a>
+    );
+  };
+
+  return (
+    <div class="box question">
+      <p>
+        <b>Take back these changes?</b> <code>{changed}</code>
+      </p>
+      <p>
+        Some of them may be the work of {isOne ? 'this job' : 'these jobs'}, which ran in the same
+        copy of the project. {isOne ? 'Its' : 'Their'} other changes stay.
+      </p>
+      {others.map(linkOf)}
+      {more > 0 && <p class="dim">and {more} more</p>}
+      <div class="tools">
+        <button onClick={onFirstClick(onYes)}>Take the changes back</button>
+        <button onClick={onFirstClick(onNo)}>Keep the changes</button>
+      </div>
+    </div>
+  );
+}
+
 interface Offer {
   readonly action: Act['action'];
   readonly label: string;
@@ -92,6 +133,7 @@ function offersFor(record: JobRecord, diff: DiffReport | null, isOwn: boolean): 
 interface ButtonsProps {
   readonly info: JobDetails;
   readonly diff: DiffReport | null;
+  readonly rows: readonly Row[];
   /** The job was submitted at this node. */
   readonly isOwn: boolean;
   readonly onDone: () => void;
@@ -100,36 +142,46 @@ interface ButtonsProps {
 export function Buttons({
   info: { record, digest },
   diff,
+  rows,
   isOwn,
   onDone,
 }: ButtonsProps): JSX.Element {
   // The messages from the last action; null while the server carries one out.
   const [messages, setMessages] = useState<readonly string[] | null>([]);
   const [isConfirmingRerun, setConfirmingRerun] = useState(false);
-  const [isConfirmingUndo, setConfirmingUndo] = useState(false);
+  const [question, setQuestion] = useState<UndoQuestion | null>(null);
   const group = useRef<HTMLDivElement>(null);
+
+  const closeQuestions = (): void => {
+    // The pressed button is disabled or goes, so it would lose the focus. The one that takes its
+    // place must not get that, since a second Enter would revert an Undo.
+    group.current?.focus({ preventScroll: true });
+    setConfirmingRerun(false);
+    setQuestion(null);
+  };
 
   const act = async (
     action: Act['action'],
-    more: { readonly path?: string } = {},
+    more: Pick<Act, 'path' | 'consent'> = {},
   ): Promise<void> => {
-    // The button is disabled now, and then goes, so it would lose the focus. The one that takes its
-    // place must not get that, since a second Enter would revert an Undo.
-    group.current?.focus({ preventScroll: true });
+    closeQuestions();
     setMessages(null);
-    setConfirmingRerun(false);
-    setConfirmingUndo(false);
 
     const failed = (error: unknown): ActResult => ({ job: record.job, lines: [messageOf(error)] });
-    const { job, lines, isShared } = await callApi('act', {
+    const {
+      job,
+      lines,
+      question: asked,
+    } = await callApi('act', {
       job: record.job,
       action,
       seen: digest,
       ...more,
     }).catch(failed);
 
-    setMessages(lines);
-    setConfirmingUndo(isShared === true);
+    const isAskedAgain = asked !== undefined && more.consent !== undefined;
+    setMessages(isAskedAgain ? [ASKED_AGAIN] : lines);
+    setQuestion(asked ?? null);
     if (job === record.job) onDone();
     else location.hash = linkTo({ id: job });
   };
@@ -171,10 +223,15 @@ export function Buttons({
         {messages?.map((line) => (
           <Paragraph text={line} />
         ))}
+        {question !== null && (
+          <ConfirmUndo
+            question={question}
+            rows={rows}
+            onYes={() => act('undo', { consent: question.consent })}
+            onNo={closeQuestions}
+          />
+        )}
       </div>
-      {isConfirmingUndo && (
-        <button onClick={onFirstClick(() => act('undo_all'))}>Take them all back</button>
-      )}
     </div>
   );
 }

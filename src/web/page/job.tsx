@@ -154,7 +154,7 @@ export function Job({ id, mesh, pageFault }: JobProps): JSX.Element {
           <>
             <Notices record={record} diff={diff} isOwn={isOwn} />
             {recordFault === null && (
-              <Buttons info={info} diff={diff} isOwn={isOwn} onDone={reload} />
+              <Buttons info={info} diff={diff} rows={rows} isOwn={isOwn} onDone={reload} />
             )}
             {record.attempt > 0 && (
               <Output

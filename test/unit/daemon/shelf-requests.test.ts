@@ -45,7 +45,9 @@ function requestsAfterGroup(): ShelfRequests {
   const options = {
     files: {
       findShelved: async (job: string) => [{ job, project: { root: '/p' } }],
-      jobsUndoneWith: async () => [GROUP],
+      undoScope: async () => ({ jobs: [GROUP], changed: 'a.c' }),
+      lastShelved: async () => BATCH,
+      findProject: async () => ok(null),
       take: async () => ok({ changes: { ...NO_CHANGES, returned: ['a.c'] }, notices: [] }),
     },
     projects: {
@@ -61,10 +63,16 @@ function requestsAfterGroup(): ShelfRequests {
   return new ShelfRequests(options as unknown as ShelfRequestsOptions);
 }
 
-test('`undo` of one item of a group is refused, and names the other item', async () => {
-  await expect(requestsAfterGroup().undo({ job: ITEM, cwd: '/p' })).rejects.toMatchObject({
-    code: 'shared_changes',
-    message: expect.stringContaining(`with it: ${NEIGHBOUR} (x);`),
+test('`undo` of one item of a group asks, and names the other item', async () => {
+  expect(await requestsAfterGroup().undo({ job: ITEM, cwd: '/p' })).toMatchObject({
+    others: [NEIGHBOUR],
+    text: expect.stringContaining(`its tree: ${NEIGHBOUR} (x).`),
+  });
+});
+
+test('a yes without an id undoes nothing if another job has become the last one', async () => {
+  await expect(requestsAfterGroup().undo({ cwd: '/p', consent: 'earlier' })).rejects.toMatchObject({
+    code: 'job_ambiguous',
   });
 });
 
@@ -72,6 +80,6 @@ test.each([
   { what: 'a whole batch', params: { job: BATCH } },
   { what: 'named paths of one item', params: { job: ITEM, paths: ['/p/a.c'] } },
 ])('`undo` of $what needs no yes', async ({ params }) => {
-  const { changes } = await requestsAfterGroup().undo({ ...params, cwd: '/p' });
-  expect(changes.returned).toEqual(['a.c']);
+  const answer = await requestsAfterGroup().undo({ ...params, cwd: '/p' });
+  expect(answer).toMatchObject({ changes: { returned: ['a.c'] } });
 });

@@ -92,6 +92,22 @@ describe('job_undo', () => {
     });
   });
 
+  it.each([
+    { what: 'the same job', args: { job_id: '01j' }, yes: { consent: 'to 02K' } },
+    { what: 'the last job', args: {}, yes: { consent: 'to 02K' } },
+    { what: 'another job', args: { job_id: '03L' }, yes: { with_others: true } },
+  ])('after a question of job_undo, with_others for $what means $yes', async ({ args, yes }) => {
+    const question = { changed: 'a', others: ['02K'], more: 0, text: 'it shared its tree' };
+    const daemon = new FakeDaemon(undefined, {
+      undo: () => ({ ...question, job: '01JWHOLE', consent: 'to 02K' }),
+    });
+    const tool = jobUndo(of(daemon));
+    await tool.run({}, quiet());
+    await tool.run({ ...args, with_others: true }, quiet());
+    const selection = { job: args.job_id, cwd: OUTSIDE_GIT, session: 'mcp:1' };
+    expect(daemon.calls.at(-1)?.params).toEqual({ ...selection, ...yes });
+  });
+
   it('job_undo does not ask again after a lost connection', async () => {
     const daemon = new FakeDaemon();
     expect(await jobUndo(of(daemon)).run({}, quiet())).toMatchObject({

@@ -55,6 +55,16 @@ it.each([
   expect(readFileSync(join(root, 'a'), 'utf8')).toBe('new\n');
 });
 
+it('`undo` leaves the changes of a job that was not known when it asked', async () => {
+  const root = temporaryFolder();
+  sh(root, 'git init -q; echo old > a');
+  const mesh = new RoundTrips(temporaryFolder());
+  const { job } = await mesh.run(root, 'echo new > a');
+  const knownJobs: string[] = [];
+  await mesh.take(root, 'undo', job, undefined, knownJobs);
+  expect(readFileSync(join(root, 'a'), 'utf8')).toBe('new\n');
+});
+
 it('held changes that only together exceed the shelf are all kept', async () => {
   const { root, mesh, cancel, cancelled, sizeOf } = await withHeldCheckpoint(700_000);
   const second = await cancel(fill('second', 700_000));

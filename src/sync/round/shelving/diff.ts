@@ -162,7 +162,7 @@ function noticesOf(job: string, sets: readonly ShelfSet[]): string[] {
       isBatchNamed
         ? `these are the changes of a whole batch, in which ${jobCount} commands ran`
         : `${jobCount - 1} more ran in the project on that node meanwhile, ` +
-            'and their changes are among these',
+            'and their changes may be among these',
     );
   }
   return [...report.notices];

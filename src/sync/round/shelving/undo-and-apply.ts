@@ -2,7 +2,11 @@
 // unshelves one set after the other, with its files and its changes in git.
 import { childPath, isWithin } from '../../../protocol/sync/tree-path.ts';
 import { MeshError, ok, type Result } from '../../../util/index.ts';
-import { type PreparedGitChange, prepareGitChange } from '../../repository/git-shelf.ts';
+import {
+  namesOfGitChange,
+  type PreparedGitChange,
+  prepareGitChange,
+} from '../../repository/git-shelf.ts';
 import { needsWarning } from '../../rules/round/held-changes.ts';
 import { isFileOrLink } from '../../rules/round/path-states.ts';
 import type { ScanHere } from '../../scan/scan-types.ts';
@@ -13,7 +17,7 @@ import {
   unitOrPath,
 } from '../../shelf/shelf.ts';
 import type { ScanRefusal } from '../../thread/executor-interface.ts';
-import type { UndoRequest, Unshelved } from '../../thread/origin-interface.ts';
+import type { UndoRequest, UndoScope, Unshelved } from '../../thread/origin-interface.ts';
 import { applyCommand, namesOfPaths, quotedCommand, Report } from '../notices/report.ts';
 import { recoverHere } from '../state/intentions.ts';
 import type { ProjectStore } from '../state/project-store.ts';
@@ -66,6 +70,21 @@ export async function undoOrApply(
   return ok({ changes: report.changes, notices: [...report.notices] });
 }
 
+export function undoScopeOf({ shelf }: ProjectStore, job: string): UndoScope {
+  const applied = shelf.of(job).map(([, { jobs, files, git }]) => ({
+    jobs,
+    files: files.filter(({ isApplied }) => isApplied),
+    git: git.filter(({ isApplied }) => isApplied),
+  }));
+  const due = applied.filter(({ files, git }) => files.length + git.length > 0);
+
+  const names = new Set([
+    ...due.flatMap(({ git }) => git).flatMap(({ change }) => namesOfGitChange(change)),
+    ...shownPaths(due.flatMap(({ files }) => files)),
+  ]);
+  return { jobs: [...new Set(due.flatMap(({ jobs }) => jobs))], changed: namesOfPaths([...names]) };
+}
+
 /** Dangerous changes stay held until the user has been warned of them. */
 function awaitsWarning({ unwarnedSinceMs = Infinity }: UndoRequest, set: ShelfSet): boolean {
   return needsWarning(set.why) && set.atMs >= unwarnedSinceMs;
@@ -75,12 +94,14 @@ function awaitsWarning({ unwarnedSinceMs = Infinity }: UndoRequest, set: ShelfSe
  * The job's sets in which anything is due. `apply` begins with the oldest, `undo` with the newest.
  */
 function dueSets(unshelving: Unshelving): DueSet[] {
-  const { store, job, isUndo, onlyOwnBeforeMs } = unshelving;
+  const { store, job, isUndo, onlyOwnBeforeMs, onlyOfJobs } = unshelving;
+  const allowed = new Set(onlyOfJobs);
   const isEligible = ({ jobs, atMs }: ShelfSet): boolean =>
     onlyOwnBeforeMs === undefined || (jobs.length === 1 && atMs < onlyOwnBeforeMs);
   const sets = store.shelf
     .of(job)
     .filter(([, set]) => isEligible(set))
+    .filter(([, { jobs }]) => onlyOfJobs === undefined || jobs.every((one) => allowed.has(one)))
     .map(([id, set]) => ({ id, set, files: dueFiles(unshelving, set) }));
   const ordered = isUndo ? sets.toReversed() : withoutSupersededFiles(sets);
   return ordered.filter(

@@ -142,14 +142,23 @@ describe('undo', () => {
     expect(asked).toEqual([['undo', { with_others: false, ...params, cwd }]]);
   });
 
-  const shared = new MeshError('shared_changes', 'job 01J shared its tree with 02K');
+  const shared = { job: '01JWHOLE', text: 'it shared its tree with 02K', consent: 'to 02K' };
 
   test('`undo JOB` names the jobs that shared its tree, and takes them back after a yes', async () => {
     vi.spyOn(questions, 'canAsk').mockReturnValue(true);
     vi.spyOn(questions, 'requireYes').mockResolvedValue();
     await undoCommand(textContext(daemon(shared, report)), ['01J']);
     expect(errors).toContain('02K');
-    expect(asked.at(-1)).toEqual(['undo', { job: '01J', cwd, with_others: true }]);
+    expect(asked.at(-1)).toEqual(['undo', { job: '01JWHOLE', cwd, consent: 'to 02K' }]);
+  });
+
+  test('`undo JOB` asks again if further jobs are concerned after the yes', async () => {
+    vi.spyOn(questions, 'canAsk').mockReturnValue(true);
+    const requireYes = vi.spyOn(questions, 'requireYes').mockResolvedValue();
+    const more = { ...shared, text: 'it shared its tree with 02K, 03L', consent: 'to both' };
+    await undoCommand(textContext(daemon(shared, more, report)), ['01J']);
+    expect(requireYes).toHaveBeenCalledTimes(2);
+    expect(asked.at(-1)).toEqual(['undo', { job: '01JWHOLE', cwd, consent: 'to both' }]);
   });
 
   test('`undo JOB` takes nothing back after a no', async () => {
