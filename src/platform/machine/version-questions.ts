@@ -9,7 +9,11 @@ import {
   rowsFromToolchains,
 } from '../../toolchains/tables/collect.ts';
 import { inOrderOf, VERSION_ORDER } from '../../toolchains/tables/orders.ts';
-import { SOURCE_TOOLS, VERSION_WORDS } from '../../toolchains/tables/source-tools.ts';
+import {
+  SOURCE_TOOL_VERSION,
+  SOURCE_TOOLS,
+  VERSION_WORDS,
+} from '../../toolchains/tables/source-tools.ts';
 
 const COMPILERS = `nm strip objdump nasm gfortran kotlinc scalac ghc ocamlfind nvcc fpc gnat dmd
   ldc2 nim crystal esbuild swc emcc wasm-pack`;
@@ -34,7 +38,7 @@ export const MINOR_PROGRAMS: readonly string[] = programsWith('isMinor');
 
 const probeOfSourceTool = (name: string): [string, VersionProbe] => [
   name,
-  { args: [VERSION_WORDS[name] ?? '--version'], pattern: ANY_VERSION },
+  { args: [VERSION_WORDS[name] ?? '--version'], pattern: SOURCE_TOOL_VERSION },
 ];
 
 const PROBES: Readonly<Record<string, VersionProbe>> = {

@@ -17,3 +17,9 @@ export const VERSION_WORDS: Readonly<Record<string, string>> = {
   swig: '-version',
   sqlc: 'version',
 };
+
+/**
+ * A tool that is written in Go may print Go's version after its own. If it was built from a checkout,
+ * its own is `(devel)`, which matches no release.
+ */
+export const SOURCE_TOOL_VERSION = /(\(devel\)|(?<!go|[\d.])\d+(?:\.\d+)+)/;

@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest';
 import { defaultClassTexts } from '../../../src/commands/rules/classes/default-class-patterns.ts';
+import { parseVersion } from '../../../src/platform/machine/tool-versions.ts';
 import { VERSION_PROBES } from '../../../src/platform/machine/version-questions.ts';
 import { wordsIn } from '../../../src/util/index.ts';
 
@@ -36,4 +37,19 @@ const EXCUSED = Object.values(WHY_NOT_ASKED).flatMap(wordsIn);
 it('each listed generator, formatter and linter is asked for its version, or has a reason not to be', () => {
   const notAsked = [...GENERATORS, ...LINTERS].filter((tool) => !VERSION_PROBES.has(tool));
   expect(new Set(notAsked)).toEqual(new Set(EXCUSED));
+});
+
+it.each([
+  ['golangci-lint', 'golangci-lint has version 2.5.0 built with go1.25.1 from ff63786c', '2.5.0'],
+  [
+    'golangci-lint',
+    'golangci-lint has version (devel) built with go1.25.1 from (unknown)',
+    '(devel)',
+  ],
+  ['golangci-lint', 'golangci-lint has version unknown built with go1.25.1 from ?', null],
+  ['gofumpt', 'v0.9.1 (go1.25.1)', '0.9.1'],
+  ['gofumpt', '(devel) (go1.25.1)', '(devel)'],
+])('if %s prints %j, its version is %s', (tool, output, version) => {
+  const probe = VERSION_PROBES.get(tool);
+  expect(probe && parseVersion(output, probe)).toBe(version);
 });

@@ -24,10 +24,15 @@ export function compatible(tool: string, here: string, there: string): boolean {
   const ours = versionNumbers(tool, here);
   const theirs = versionNumbers(tool, there);
   if (ours === null || theirs === null) return here === '' || there === '' || here === there;
-  if (ours[0] !== theirs[0]) return false;
 
-  const comparesMinor = !MAJOR_ONLY.has(tool) && ours.length > 1 && theirs.length > 1;
-  return !comparesMinor || ours[1] === theirs[1];
+  const numbers = ours.slice(0, numbersThatCount(tool, ours));
+  return numbers.every((number, at) => theirs[at] === undefined || theirs[at] === number);
+}
+
+/** Before 0.1, each release may change anything (semver.org, and npm's `^0.0.3`). */
+function numbersThatCount(tool: string, [major, minor]: readonly number[]): number {
+  if (MAJOR_ONLY.has(tool)) return 1;
+  return major === 0 && minor === 0 ? 3 : 2;
 }
 
 export interface PinFile {
