@@ -36,6 +36,18 @@ const GRADLE_SETTINGS: UserSettings = {
       : !GRADLE_HARMLESS.test(key) && !OF_A_LOGIN.test(key),
 };
 
+const QUOTED_LOGIN = /(username|password|token)[ \t=(]+["'][^"'\n]*/gi;
+/** An init script is a program that can change any build, so all of it counts but its logins. */
+const INIT_SCRIPTS: UserSettings = {
+  places: ['~/.gradle', '$GRADLE_USER_HOME'],
+  filesIn: { '.': /^init\.gradle(?:\.kts)?$/, 'init.d': /\.gradle(?:\.kts)?$/ },
+  form: (text) => {
+    const lines = text.replaceAll(QUOTED_LOGIN, '$1').match(/\S.*/g) ?? [];
+    return lines.map((line) => ['init scripts', line]);
+  },
+  counts: () => true,
+};
+
 const SETTINGS_SCRIPT: Manifest = {
   paths: [/\b(?:includeBuild|file)[ \t]*(?:\([ \t]*)?["']([^"'\n]+)["']/g],
 };
@@ -104,7 +116,7 @@ export const gradle: Toolchain = {
       readBy: 'gradle',
       above: [nearest('settings.gradle settings.gradle.kts')],
       manifests: { 'settings.gradle': SETTINGS_SCRIPT, 'settings.gradle.kts': SETTINGS_SCRIPT },
-      settings: [GRADLE_SETTINGS],
+      settings: [GRADLE_SETTINGS, INIT_SCRIPTS],
       store: 'mavenLocal',
       outputs: [
         {

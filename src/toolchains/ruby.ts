@@ -4,7 +4,18 @@ import { LIKE_PYTHON } from './forms/path-roles.ts';
 import { valuesIn } from './forms/setting-values.ts';
 import { nearest, sshAfter } from './forms/tool-reads.ts';
 import type { Toolchain } from './forms/toolchain.ts';
+import { pairs, type UserSettings } from './forms/user-settings.ts';
 import { DASHED } from './forms/version-probe.ts';
+
+/** Each option, or piece of ERB, with all that stands before the next one. */
+const rspecOptions = pairs(/(?<!\S)(?<key>--[\w-]+|-\w|<%)=?(?<value>[^]*?)(?=\s[-<]|$)/g);
+const SHAPES_OUTPUT =
+  /^(?:-[bcfpw]|--(?:no-|force-)?(?:colou?r|tty|format|backtrace|profile|warnings|fail-fast))$/;
+const RSPEC_OPTIONS: UserSettings = {
+  places: ['~/.rspec'],
+  form: (text) => rspecOptions(text.replaceAll(/^[ \t]*#.*/gm, '')),
+  counts: (key) => !SHAPES_OUTPUT.test(key),
+};
 
 export const ruby: Toolchain = {
   programs: {
@@ -99,6 +110,14 @@ export const ruby: Toolchain = {
           ssh: sshAfter(/^[^#\n]*\bgit:\s*["']/),
         },
       },
+    },
+    {
+      // `rake:` is rake without a task, which often runs the specs.
+      readBy: 'rspec parallel_rspec rake: rake:default rake:spec rails:spec',
+      settings: [
+        RSPEC_OPTIONS,
+        { ...RSPEC_OPTIONS, places: ['~/.config/rspec/options', '$XDG_CONFIG_HOME/rspec/options'] },
+      ],
     },
     { readBy: 'rubocop', above: [nearest('.rubocop.yml')] },
   ],

@@ -1,6 +1,7 @@
 // Compares the settings that tools have in the submitter's home with those in the executor's. Only
 // hashes are sent.
 import { createHash } from 'node:crypto';
+import { join } from 'node:path';
 import type { UserSettings } from '../../toolchains/forms/user-settings.ts';
 import { SmallFileReader } from '../../platform/files/small-file-reader.ts';
 import { SETTING_CHARS_MAX, SETTINGS_MAX, type ToolSettings } from '../../protocol/jobs/jobs.ts';
@@ -8,6 +9,7 @@ import { holdsPath, isTable, namesOf, type Variables } from '../../util/index.ts
 import { looksSecret } from '../rules/environment/variable-tables.ts';
 import { readsOf, TOOL_READS } from '../rules/tools/tool-reads.ts';
 import { tomlOf } from '../tasks/task-call.ts';
+import { existingAmong } from './project-files.ts';
 import { type Account, otherUserPackages, USER_PACKAGES } from './python-packages.ts';
 import type { Caller, ToolCall } from './tool-calls.ts';
 
@@ -120,7 +122,7 @@ export function toolSettings(
   root: string | null,
 ): Promise<ToolSettings[]> {
   const settingsOf = (call: ToolCall) =>
-    readsOf(call.program).flatMap(({ settings = [] }) => settings);
+    readsOf(call.program, call.operands[0]).flatMap(({ settings = [] }) => settings);
   const notSynced = [...new Set(calls.flatMap(settingsOf))].filter(
     (settings) =>
       root === null || !settingsPaths(settings, env).some((place) => holdsPath(root, place)),
@@ -138,17 +140,33 @@ export async function readSettings(
   whose: Subject,
   reader: SmallFileReader,
 ): Promise<ToolSettings> {
-  const paths = settingsPaths(settings, whose.env);
+  const paths = await filesOf(settings, whose.env, reader);
   const texts = await Promise.all(paths.map((path) => reader.text(path)));
-  const foundAt = texts.findIndex((text) => text !== null);
-
-  const isCut = foundAt >= 0 && (await reader.isTruncated(paths[foundAt] ?? ''));
-  const hashes = isCut
+  const areCut = await Promise.all(paths.map((path) => reader.isTruncated(path)));
+  const hashes = areCut.includes(true)
     ? new Map([[UNREAD, '']])
-    : settingsIn(settings, texts[foundAt] ?? '', whose);
+    : settingsIn(settings, texts.join('\n'), whose);
 
   const [file] = settings.places;
   return { file, words: [...whose.words], hashes: Object.fromEntries(hashes) };
+}
+
+/** The files that the tool reads, in its order. Of several places, the first that exists counts. */
+async function filesOf(
+  settings: UserSettings,
+  env: Variables,
+  reader: SmallFileReader,
+): Promise<string[]> {
+  const [place] = await existingAmong(settingsPaths(settings, env), reader);
+  if (place === undefined) return [];
+  if (settings.filesIn === undefined) return [place];
+
+  const files: string[] = [];
+  for (const [folder, pattern] of Object.entries(settings.filesIn)) {
+    const names = (await reader.names(join(place, folder))).filter((name) => pattern.test(name));
+    files.push(...names.toSorted().map((name) => join(place, folder, name)));
+  }
+  return files;
 }
 
 const settingsNamed = (file: string): UserSettings | undefined =>

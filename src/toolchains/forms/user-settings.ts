@@ -10,6 +10,8 @@ export interface UserSettings {
    * set wins.
    */
   readonly places: readonly [string, ...string[]];
+  /** The place is a folder. By its subfolders, the names of the files whose texts are joined. */
+  readonly filesIn?: Readonly<Record<string, RegExp>>;
   /** `toml`, or a function that extracts the keys and values from the file's text. */
   readonly form: 'toml' | ((text: string) => (readonly [string, string])[]);
   /**

@@ -220,6 +220,66 @@ describe('a GPU', () => {
   });
 });
 
+describe("Gradle's init scripts and RSpec's options in the home", () => {
+  const SKIPS = 'allprojects {\n  tasks.withType(Test) { enabled = false }\n}\n';
+  const INIT = '.gradle/init.gradle';
+  const SLOW = { '.rspec': '--color --tag ~slow\n' };
+  const withPassword = (password: string): Files => ({
+    [INIT]: `credentials {\n  password = '${password}'\n}\n`,
+  });
+
+  async function differences(line: string, home: Files, homeOfTower: Files): Promise<string> {
+    const { job } = await prepared(line, { home });
+    const tower = { env: { HOME: folderWith(homeOfTower) }, machine: FACTS };
+    return (await otherSettings(job.settings ?? [], tower)).join();
+  }
+
+  it.each<{ here: Files; there: Files }>([
+    { here: { [INIT]: SKIPS }, there: {} },
+    { here: {}, there: { [`${INIT}.kts`]: SKIPS } },
+    { here: { '.gradle/init.d/secrets.gradle': SKIPS }, there: {} },
+    {
+      here: { '.gradle/init.d/a.gradle.kts': SKIPS },
+      there: { '.gradle/init.d/a.gradle.kts': 'a()' },
+    },
+  ])(
+    'a node differs for Gradle with $there, if this machine has $here',
+    async ({ here, there }) => {
+      expect(await differences('gradle test', here, there)).toBe(
+        'has other settings than yours in ~/.gradle (init scripts)',
+      );
+    },
+  );
+
+  it.each<{ why: string; here: Files; there: Files }>([
+    { why: 'both have one script', here: { [INIT]: SKIPS }, there: { [INIT]: SKIPS } },
+    { why: 'a file is no script', here: { '.gradle/init.d/a.gradle.off': SKIPS }, there: {} },
+    { why: 'only a password differs', here: withPassword('hunter2'), there: withPassword('other') },
+  ])('a node does not differ for Gradle if $why', async ({ here, there }) => {
+    expect(await differences('gradle test', here, there)).toBe('');
+  });
+
+  it.each<{ line: string; here: Files; there: Files }>([
+    { line: 'bundle exec rspec', here: SLOW, there: {} },
+    { line: 'bundle exec rake', here: {}, there: SLOW },
+    { line: 'rake spec', here: SLOW, there: { '.rspec': '--color --tag ~fast\n' } },
+    { line: 'rspec', here: { '.config/rspec/options': '--tag focus' }, there: {} },
+  ])('a node differs for `$line` with $there, if this machine has $here', async (row) => {
+    expect(await differences(row.line, row.here, row.there)).toMatch(/rspec\S* \(--tag\)$/);
+  });
+
+  it.each<{ why: string; line: string; there: Files }>([
+    {
+      why: 'its other options only shape the output',
+      line: 'bundle exec rspec',
+      there: { '.rspec': '# --dry-run\n--format documentation\n--tag=~slow -fp --profile 5\n' },
+    },
+    { why: 'RSpec does not run', line: 'bundle exec rake test && rubocop', there: {} },
+  ])("RSpec's options don't speak against a node if $why", async ({ line, there }) => {
+    expect(await differences(line, SLOW, there)).toBe('');
+  });
+});
+
 describe('the packages of `pip install --user`', () => {
   const SITE = '.local/lib/python3.12/site-packages';
   const machine = { ...FACTS, tools: { python3: '3.12.3' } };
