@@ -55,6 +55,7 @@ interface Output {
   readonly tool: string;
   readonly path: string;
   readonly setBy: Chosen['setBy'];
+  readonly isGuess: boolean;
 }
 
 async function outputsOutside(job: JobFolders, caller: Omit<Caller, 'machine'>): Promise<Output[]> {
@@ -94,16 +95,19 @@ async function outputsOf(
   for (const entry of entries) {
     for (const { value, setBy, from } of await chosenFor(entry, call, search)) {
       const path = expandPath(value, call.folder, env);
-      if (path !== null) outputs.push({ tool: call.name, path: resolve(from, path), setBy });
+      if (path === null) continue;
+      const isGuess = entry.isGuess === true;
+      outputs.push({ tool: call.name, path: resolve(from, path), setBy, isGuess });
     }
   }
   return outputs;
 }
 
-function describeOutput({ tool, path, setBy }: Output, job: JobFolders): string {
+function describeOutput({ tool, path, setBy, isGuess }: Output, job: JobFolders): string {
   const isFileOfProject = isAbsolute(setBy) && isInProject(job, setBy);
   const source = isFileOfProject ? relative(job.cwd, setBy) : setBy;
-  return `${tool} writes to ${namesOf([path])} (set by ${namesOf([source])}), outside the project`;
+  const verb = isGuess ? 'may write' : 'writes';
+  return `${tool} ${verb} to ${namesOf([path])} (set by ${namesOf([source])}), outside the project`;
 }
 
 /** The user's home folder in the files of Maven and Gradle. */

@@ -47,6 +47,8 @@ export interface ToolChoice {
   readonly finds?: readonly RegExp[] | ((text: string) => readonly string[]);
   /** Finds the files, or their folders, whose values count as well. */
   readonly leadsTo?: readonly RegExp[];
+  /** A value that is found may have another purpose. */
+  readonly isGuess?: true;
 }
 
 /** File names, each with a pattern that the file's text must match for the file to count. */

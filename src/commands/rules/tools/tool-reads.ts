@@ -1,7 +1,7 @@
 // A table of the config files, output folders and compilers that each tool uses without its
 // arguments naming them. The entries of a toolchain stand in `src/toolchains`.
 import { append } from '../../../util/index.ts';
-import { plainValueOf, quotedValueOf, valuesIn } from '../../../toolchains/forms/setting-values.ts';
+import { plainValueOf, quotedValueOf } from '../../../toolchains/forms/setting-values.ts';
 import {
   eachVariable,
   EDITORCONFIG,
@@ -11,40 +11,15 @@ import {
   sshAfter,
   type ToolReads,
 } from '../../../toolchains/forms/tool-reads.ts';
+import { BUNDLER_READS } from '../../../toolchains/tables/bundlers.ts';
 import { fromToolchains } from '../../../toolchains/tables/collect.ts';
-
-/** A plain path begins at `root`, and one in a call such as `resolve(__dirname, …)` at the file. */
-function outputsOfVite(text: string): string[] {
-  const [root = '.'] = valuesIn([quotedValueOf('root')], text);
-  const plain = valuesIn([/\boutDir\s*:\s*["'`]([^"'`\n]+)/g], text);
-  const inCalls = valuesIn([quotedValueOf(String.raw`outDir(?=\s*:\s*\w)`)], text);
-  return [...plain.map((path) => (path.startsWith('/') ? path : `${root}/${path}`)), ...inCalls];
-}
 
 const GIT_FILTERS =
   'lfs checkout restore switch reset stash merge pull rebase cherry-pick revert worktree archive add commit';
 
 export const TOOL_READS: readonly ToolReads[] = [
   ...fromToolchains(({ reads }) => reads),
-  {
-    readBy: 'vite:build astro:build',
-    outputs: [
-      {
-        files: `${endings('vite.config', SCRIPTS)} ${endings('astro.config', SCRIPTS)}`,
-        fileOption: /(?:^| )(?:-c|--config)[ =](\S+)/,
-        finds: outputsOfVite,
-      },
-    ],
-  },
-  {
-    readBy: 'webpack',
-    outputs: [
-      {
-        files: endings('webpack.config', SCRIPTS),
-        finds: [quotedValueOf(String.raw`output\s*:\s*\{[^{}]{0,400}?\bpath`)],
-      },
-    ],
-  },
+  ...BUNDLER_READS,
   { readBy: 'react-scripts:build', outputs: eachVariable('BUILD_PATH') },
   { readBy: 'mkdocs:build', outputs: [{ files: 'mkdocs.yml', finds: [plainValueOf('site_dir')] }] },
   {

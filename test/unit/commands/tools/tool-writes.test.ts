@@ -188,6 +188,56 @@ describe('a place of output', () => {
   });
 });
 
+describe("a string with `..` in a bundler's settings", () => {
+  const SITE = "const site = resolve(__dirname, '..', 'site');\nbuild: { outDir: site }";
+
+  it('a build stays if its settings name a folder above the project, and is told of the file', async () => {
+    expect(await outputsOf('vite build', { 'vite.config.ts': SITE })).toBe(
+      'vite may write to ../site (set by vite.config.ts), outside the project',
+    );
+  });
+
+  it.each([
+    ['vite build', 'vite.config.ts', "outDir: resolve(__dirname, '..', 'site')"],
+    [
+      'cd sub && vite build',
+      'sub/vite.config.ts',
+      "outDir: resolve(__dirname, '..', '..', 'site')",
+    ],
+    ['vite build', 'vite.config.ts', "outDir: fileURLToPath(new URL('../site', import.meta.url))"],
+    ['vite build', 'vite.config.ts', "root: 'sub', outDir: join(dirname(file), '..', 'site')"],
+    ['vite build', 'vite.config.ts', "closeBundle: () => cpSync('dist', '../site')"],
+    ['vite build', 'svelte.config.js', "adapter: adapter({ pages: '../site' })"],
+    ['webpack', 'webpack.config.js', "output: { path: __dirname + '/../site' }"],
+    ['webpack -c sub/a.js', 'sub/a.js', 'const out = `${__dirname}/../../site`'],
+    ['rollup -c --silent', 'rollup.config.mjs', "output: { dir: './../site' }"],
+    ['tsup', 'tsup.config.ts', "outDir: '../site'"],
+    ['ng build', 'angular.json', '"outputPath": "../site"'],
+  ])('`%s` stays if %s has %s', async (line, file, text) => {
+    expect(await outputsOf(line, { [file]: text })).toContain('../site (set by');
+  });
+
+  it.each([
+    [
+      'cd sub && vite build',
+      'sub/vite.config.ts',
+      "alias: { shared: resolve(__dirname, '../shared') }",
+    ],
+    [
+      'cd sub && vite build',
+      'sub/vite.config.ts',
+      "defineConfig({ fs: { allow: ['..', '../a'] } })",
+    ],
+    ['vite build', 'vite.config.ts', "root: 'sub', publicDir: '../public', envDir: '..'"],
+    ['vite build', 'vite.config.ts', "// outDir: '../site'\nconsole.log('...')"],
+    ['webpack -c sub/a.js', 'sub/a.js', "output: { path: resolve(__dirname, '..', 'dist') }"],
+    ['webpack', 'webpack.config.js', "options: { publicPath: '../' }"],
+    ['vitest run; eslint .; tsc --noEmit; astro check', 'vite.config.ts', SITE],
+  ])('`%s` may leave if %s has %s', async (line, file, text) => {
+    expect(await outputsOf(line, { [file]: text })).toBe('');
+  });
+});
+
 describe('a recipe or a script', () => {
   const INSTALLING = {
     Makefile: [
