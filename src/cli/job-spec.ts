@@ -151,9 +151,8 @@ function targetOf(options: JobOptions): Target {
   if (options.auto === true && options.on !== undefined) throw clash('--auto', '--on');
 
   // The kind `bash` chooses no shell. It lets the daemon choose the node, but keeps commands that
-  // are not heavy here. With `--no-return`, only a split run may stay.
-  const mayStay = options.return !== false || options.split === true;
-  if (options.auto === true && mayStay) return { kind: 'bash' };
+  // are not heavy here. With `--no-return`, none may stay.
+  if (options.auto === true && options.return !== false) return { kind: 'bash' };
   if (options.local === true) return { kind: 'local' };
   if (options.on === '')
     throw badArgument('--on is empty: give the name of a node, or the start of its id');

@@ -16,6 +16,7 @@ export interface SyncOptions {
   readonly live?: boolean;
   /** `--local`, with which no files travel. */
   readonly local?: boolean;
+  readonly split?: boolean;
 }
 
 export function addSyncOptions(program: Program): void {
@@ -84,6 +85,8 @@ function refuseClashes(options: SyncOptions): void {
   const flagNeedingTree = flags.find((flag) => flag === '--no-return' || flag === '--clean');
   if (options.local === true && flagNeedingTree !== undefined)
     throw clash('--local', flagNeedingTree, 'here the command works on your files themselves');
+  if (options.split === true && options.return === false)
+    throw clash('--split', '--no-return', 'a split run also works on your files themselves');
 
   if (options.return === false && options.out !== undefined) throw clash('--no-return', '--out');
 }

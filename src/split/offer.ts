@@ -96,6 +96,8 @@ async function offerAfterRun(
   tookMs: number,
   context: OfferContext,
 ): Promise<SplitOffer> {
+  if (spec.sync?.returns === false) return NO_OFFER;
+
   const file = commandHistory(context.home, spec.cwd, lineOf(spec.command));
   const history = await file.read();
   if (tookMs <= LONG_SUITE_MS || history.was_hinted || namesOneTestFile(spec)) return NO_OFFER;

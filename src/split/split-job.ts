@@ -104,7 +104,6 @@ function optionsOf(spec: JobSpec): string[] {
       include: sync?.include,
       exclude: sync?.exclude,
       'no-sync': sync === null,
-      'no-return': sync?.returns === false,
       clean: sync?.clean,
     },
     ports: { 'no-ports': spec.ports === 'none' },
@@ -134,7 +133,7 @@ async function whyNotFromHere(
   if (!hasDemands(spec)) return null;
 
   const [explained, status] = await Promise.all([
-    api.call('explain', { spec: { ...spec, of_split: true } }),
+    api.call('explain', { spec }),
     api.call('status', {}),
   ]);
   if (!rulesOutThisNode(spec, explained, status.local_node)) return null;

@@ -1,4 +1,4 @@
-/** With `--no-return`, a command runs in the user's folder only if this node is named. */
+/** With `--no-return`, a command never runs in the user's folder. */
 import { execFileSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -53,8 +53,20 @@ it.each([
   });
 });
 
-it('a command runs here if this node is named', async () => {
-  expect((await typed(['run', '--no-return', '--on', 'desk', '--', SPOILS])).out).toBe('desk\n');
+it.each([
+  { start: 'run --on desk' },
+  { start: 'run --on desk --background' },
+  { start: 'run --on desk', isProject: false },
+  { start: 'run --on all', isProject: false },
+  { start: 'map --on desk', items: [':::', 'a'] },
+  { start: 'run --split' },
+  { start: 'run --split --auto' },
+])('command %#, `$start`, is refused', async ({ start, isProject = true, items = [] }) => {
+  const words = [...start.split(' '), '--no-return', '--', SPOILS, ...items];
+  expect(await typed(words, { isProject })).toMatchObject({
+    err: expect.stringContaining('--no-return'),
+    work: 'mine',
+  });
 });
 
 it('a question about a named machine needs no project', async () => {
@@ -70,9 +82,5 @@ describe('without another node', () => {
       code: 125,
       work: 'mine',
     });
-  });
-
-  it('a split run still works here', async () => {
-    expect((await typed(['run', '--split', '--no-return', '--', SPOILS])).out).toBe('desk\n');
   });
 });

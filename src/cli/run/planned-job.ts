@@ -49,7 +49,7 @@ export async function planSplitRun(
 
   const whyWhole =
     junit === undefined ? specOrWhyNot : `${specOrWhyNot}, and ${junit} is not written`;
-  return { asked, spec: { ...asked, of_split: true }, splitId: null, notices: [whyWhole] };
+  return { asked, spec: asked, splitId: null, notices: [whyWhole] };
 }
 
 /** Waits for the job. If it ran whole, its result says why, or that `--split` would help. */

@@ -83,7 +83,7 @@ export interface PlacementRequest {
   readonly folderAdvice?: string;
   /** The job needs no files, so the home of any other node will do for it. */
   readonly spreadsToHomes?: true;
-  /** The job has `--no-return`. Unless this node is named, it runs only on a copy of its project. */
+  /** The job has `--no-return`. So it runs only on a copy of its project. */
   readonly needsSnapshot?: true;
   /** The job's parent may have secrets, so it leaves only if the user chooses one of these nodes. */
   readonly secretRecipients?: readonly NodeId[];

@@ -17,7 +17,6 @@ type OfPurpose =
   | 'batch'
   | 'sole'
   | 'of_map'
-  | 'of_split'
   | 'compared'
   | 'compared_here'
   | 'counts_skips'

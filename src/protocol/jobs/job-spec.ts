@@ -307,8 +307,6 @@ export const jobSpecSchema = z.object({
   sole: z.literal(true).optional(),
   /** Its `batch` is a `map`, which outwaits a drain or an absence of its nodes once it has begun. */
   of_map: z.literal(true).optional(),
-  /** It is of a split run, which keeps the parts here that need a withheld variable. */
-  of_split: z.literal(true).optional(),
   /** It is a run of `compare` on another node. It has its tree to itself, and all its changes are held. */
   compared: z.literal(true).optional(),
   /** It is the local run of `compare`, whose changes are the project's. */

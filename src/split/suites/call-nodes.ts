@@ -35,7 +35,7 @@ export class CallNodes {
     const routed: JobSpec = { ...spec, target, locks: undefined, command: { kind: 'line', line } };
 
     const [explained, status, secrets, circumstances] = await Promise.all([
-      api.call('explain', { spec: { ...routed, of_split: true } }),
+      api.call('explain', { spec: routed }),
       api.call('status', {}),
       api.call('secrets', { cwd: spec.cwd, decision: 'ask', files: [] }).catch(nullIfRefused),
       api.call('circumstances', { spec: routed }).catch(nullIfRefused),

@@ -22,7 +22,7 @@ export function underCoverageTool(
   if (names.length === 0) return suite;
 
   const coverageFolder = resolve(cwd, env['NODE_V8_COVERAGE'] ?? '.');
-  const comesHome = sync?.returns === true && holdsPath(root, coverageFolder);
+  const comesHome = sync !== null && holdsPath(root, coverageFolder);
   if (!comesHome)
     throw new CannotSplit("the coverage that parts write on other nodes can't be copied back");
 

@@ -77,7 +77,7 @@ export async function readCommand(
   const settings = root === null ? null : await checkProjectSettings(root);
   // Settings with a fault add nothing. No files are sent under them, and `locksOf` reports it.
   const classes = root !== null && settings?.ok ? { root, ...settings.value.classes } : null;
-  const isOnSnapshot = spec.sync?.returns === false && spec.target.kind === 'any' && !spec.of_split;
+  const isOnSnapshot = spec.sync?.returns === false && spec.target.kind === 'any';
   const lists = isOnSnapshot ? listsOnSnapshot(machineLists) : machineLists;
   const projectLists = listsWithProject(lists, classes?.bound ?? []);
 

@@ -246,11 +246,9 @@ async function requestForPlacement(
   };
 }
 
-/** A split run begins in the user's folder anyway, and a question about a machine changes nothing. */
-function needsSnapshot(findings: Findings): boolean {
-  const { sync, of_split: isOfSplit } = findings.command.spec;
-  return sync?.returns === false && isOfSplit !== true && !mayStartInHome(findings);
-}
+/** A question about a machine changes nothing. */
+const needsSnapshot = (findings: Findings): boolean =>
+  findings.command.spec.sync?.returns === false && !mayStartInHome(findings);
 
 /** Null if the folder is sent or not needed, or if the command would stay here in a project, too. */
 function folderAdviceOf(

@@ -122,14 +122,11 @@ function routingReasons(
 }
 
 /** A node that is sent no files may share the user's folder. */
-function snapshotReasons({ isSelf, name }: Candidate, request: PlacementRequest): Reason[] {
-  const { needsSnapshot, target, folderAdvice } = request;
+function snapshotReasons({ isSelf }: Candidate, request: PlacementRequest): Reason[] {
+  const { needsSnapshot, folderAdvice } = request;
   if (needsSnapshot !== true) return [];
 
-  if (isSelf) {
-    const text = `would change your folder despite --no-return (--on ${name} allows that)`;
-    return target.kind === 'node' ? [] : [predicateOf('other', text)];
-  }
+  if (isSelf) return [predicateOf('other', 'would change your folder despite --no-return')];
   return folderAdvice !== undefined
     ? [predicateOf('other', 'gets no snapshot for --no-return outside a project (add --sync .)')]
     : [];

@@ -1,7 +1,7 @@
 // Collects the output of the job of a part, and the files that its shell line leaves in "$mw/out".
 // The job prints those to stdout after a random delimiter, since a file in the project would count
-// as a change by the user, and would not come back under `--no-return`. It also prints the delimiter
-// when it begins, since a cluster's job counts as running while it waits in the queue.
+// as a change by the user. It also prints the delimiter when it begins, since a cluster's job counts
+// as running while it waits in the queue.
 import { randomBytes } from 'node:crypto';
 import { isAbsolute, normalize, relative } from 'node:path';
 import { gunzipSync } from 'node:zlib';
