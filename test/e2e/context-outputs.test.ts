@@ -184,6 +184,20 @@ describe('a hook of git that calls meshwork', () => {
     );
   });
 
+  it.each(['git bisect bad', 'git -c color.ui=never bisect run true', "'cd . && git bisect skip'"])(
+    '`%s` is refused for a named node while the bisect is open here',
+    async (words) => {
+      const line = `git bisect start; meshwork run --on tower -- ${words}`;
+      const { said } = await commit(machines.project({ 'a.txt': '' }), line);
+      expect(said).toContain('a bisect is open here');
+    },
+  );
+
+  it('other commands go to a named node while a bisect is open here', async () => {
+    const line = 'git bisect start; meshwork run --on tower -- git config --default there bisect.x';
+    expect((await commit(machines.project({ 'a.txt': '' }), line)).said).toMatch(/^there$/m);
+  });
+
   it('a step of a rebase that calls meshwork sees its commit there', async () => {
     const rebase = `git commit -qam x; git commit -q --allow-empty -m y; git rebase -x "meshwork ${CHECK_LAST_COMMIT}" HEAD~2`;
     expect(await commit(machines.project({ 'a.txt': '' }), rebase)).toEqual(stoppedAt(THERE));

@@ -104,7 +104,11 @@ describe('a secret that is skipped after it was sent', () => {
     const p = await withSentSecret();
     await p.play('n1', 'git bisect start');
     await decide(p, 'skip');
-    expect((await p.play('n1', 'git bisect reset >&2; grep -rl TOKEN . || :')).stdout).toBe('');
+    const search = 'git grep --no-index --no-exclude-standard -l TOKEN';
+    expect(await p.play('n1', `git bisect reset >&2; ${search}`)).toMatchObject({
+      code: 1,
+      stdout: '',
+    });
   });
 });
 

@@ -1062,6 +1062,34 @@ describe('git at work', () => {
     await p.expectAsIfAllRanHere();
   });
 
+  it.each(['grep a a', 'git status && grep a a', 'git status; (grep a a)'])(
+    '`%s` is refused, with the way out, while a bisect is open there',
+    async (line) => {
+      const p = await inProcess.project(LETTERS);
+      await p.play('n1', 'git bisect start');
+      await p.here.only('echo broken > a');
+      await expect(p.play('n1', line)).rejects.toThrow(/bisect.*run --on n1 -- git status/);
+      await p.play('n1', 'git bisect reset');
+    },
+  );
+
+  it('an interactive shell starts while a bisect is open there', async () => {
+    const p = await inProcess.project(LETTERS);
+    await p.play('n1', 'git bisect start');
+    const { ended } = await p.submit('n1', 'sh -i < /dev/null');
+    expect(await ended).toMatchObject({ return_code: 0 });
+    await p.play('n1', 'git bisect reset');
+  });
+
+  it('a bisect that is open there goes on by git, which may run any program', async () => {
+    const p = await inProcess.project(LETTERS);
+    await p.here.line('for f in x y z; do touch $f; git add $f; git commit -qm $f; done');
+    await p.run('n1', 'git bisect start HEAD HEAD~3');
+    const { stdout } = await p.run('n1', 'git bisect run sh -c "! test -f y" | tail -n 5');
+    expect(stdout).toMatch(/^ +y \| 0$/m);
+    await p.run('n1', 'git bisect reset');
+  });
+
   it('during a rebase here, commands get the files and their results come home', async () => {
     const p = await inProcess.project(LETTERS);
     await p.here.line(`${CLASH}; git checkout -q side`);

@@ -72,7 +72,7 @@ const INTERACTIVE_OPTION = /^-[A-Za-z]*i/;
  * A shell that gets a line, a script or a here-document only runs others; one that reads a pipe
  * has a `classByArguments`.
  */
-function isInteractiveShell(
+export function isInteractiveShell(
   { program, args, onlyRunsOthers, classByArguments }: Invocation,
   hasTerminal: boolean,
 ): boolean {

@@ -148,7 +148,7 @@ function callsOf(command: Command): readonly Words[] | null {
 }
 
 /** Takes lists and pipes apart, and leaves any other syntax whole. */
-function partsOf(node: SyntaxNode): SyntaxNode[] {
+export function partsOf(node: SyntaxNode): SyntaxNode[] {
   if (node.type === 'Statement' && node.background !== true) return partsOf(node.command);
   return node.type === 'AndOr' || node.type === 'Pipeline'
     ? node.commands.flatMap(partsOf)

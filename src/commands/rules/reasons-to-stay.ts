@@ -41,6 +41,7 @@ export const KINDS_OF_REASONS = {
   'no way to install': { code: 'needs_prepare', bindsNamed: true },
   'failed scan': { code: 'sync', bindsNamed: true },
   'git hook': { code: 'files', bindsNamed: true },
+  'open bisect': { code: 'files', bindsNamed: true },
   'linked folder': { code: 'sync', bindsNamed: true },
   'awaited decision': { code: 'secrets', bindsNamed: true },
 

@@ -37,7 +37,11 @@ import { sectionsOfAgreed } from '../endpoint/list-sections.ts';
 export class RoundError extends Error {
   readonly fault: RoundFault;
 
-  constructor(code: RoundFault['code'], message: string, more?: Pick<RoundFault, 'remedyFor'>) {
+  constructor(
+    code: RoundFault['code'],
+    message: string,
+    more?: Omit<RoundFault, 'code' | 'message'>,
+  ) {
     super(message);
     this.fault = { code, message, ...more };
   }

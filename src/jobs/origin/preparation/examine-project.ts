@@ -1,5 +1,6 @@
 // The second step of preparing a job: which files would go with it, and what ties it to this
 // machine, such as a file outside of the project or a server on localhost.
+import { join } from 'node:path';
 import {
   buildScriptsOf,
   buildsGoByOs,
@@ -19,6 +20,7 @@ import {
   whatToolsChange,
   whyTaskStays,
 } from '../../../commands/index.ts';
+import { callsBisect } from '../../../commands/rules/git-lines.ts';
 import { isChange } from '../../../commands/rules/line-needs.ts';
 import type { WorkspaceTerms } from '../../../commands/rules/placement-request.ts';
 import { endsInCheck, mayMakeBundle } from '../../../commands/rules/purpose.ts';
@@ -28,6 +30,7 @@ import {
   type ReasonToStay,
 } from '../../../commands/rules/reasons-to-stay.ts';
 import { isTestRunner } from '../../../commands/rules/test-runners.ts';
+import { repositoryAt } from '../../../platform/files/repository.ts';
 import { sharePlatform } from '../../../protocol/mesh/facts.ts';
 import type { NodeId } from '../../../util/index.ts';
 import { relaxesPlatformRule } from '../../rules/scheduling/requirements.ts';
@@ -219,8 +222,24 @@ export async function whyCommandStays(
       : [whatItChanges(folders, classified), whatIsOutside(folders, readFiles, caller)];
   const onDisk = await Promise.all([
     gitReasonToStay(caller, roots, environment),
+    roots !== null && classified.typed.invocations.some(callsBisect) ? openBisect(caller) : null,
     ...ofFiles,
     whatToolsChange(folders, caller),
   ]);
   return firstReason([...onDisk, whatLocks(caller), whyTaskStays(tasks, spec), lackOfEvidence]);
+}
+
+/** Git's record of a bisect is not synced, so another node would know nothing of its steps. */
+async function openBisect({
+  cwd,
+  reader,
+}: ExaminedCommand['caller']): Promise<ReasonToStay | null> {
+  const repository = await repositoryAt(cwd, reader);
+  if (repository === null || !(await reader.exists(join(repository.own, 'BISECT_START'))))
+    return null;
+  const remedy = 'go on with it here, or first end it by `git bisect reset`';
+  return {
+    kind: 'open bisect',
+    text: `a bisect is open here, and no other node knows it (${remedy})`,
+  };
 }

@@ -1,5 +1,7 @@
 // Once a round has filled a job's tree, `ws.filled` hands the tree over to the executor. Some
 // fields of that message save waits.
+import { isGitCommand } from '../../../commands/rules/git-lines.ts';
+import { isInteractiveShell } from '../../../commands/rules/lasting-jobs.ts';
 import type { PrepareStep, TreeMessageOf } from '../../../protocol/sync/tree-session.ts';
 import { attemptName } from '../../../util/index.ts';
 import { type RoundOutcome, type TreeTerms, wantedAhead } from '../../thread/origin-interface.ts';
@@ -7,7 +9,7 @@ import type { TreeChannel } from '../../thread/tree-channel.ts';
 import { keptInstallNotices } from '../installs/install-plan.ts';
 import type { JobProject } from '../job-project.ts';
 import type { TreeJob } from '../tree-jobs.ts';
-import type { SentFiles } from './start-types.ts';
+import type { LeasedJob, SentFiles } from './start-types.ts';
 import { buildsToCopy } from './tree-request.ts';
 
 /**
@@ -15,6 +17,15 @@ import { buildsToCopy } from './tree-request.ts';
  * start's timeout.
  */
 const EARLY_START_FILES_MAX = 4096;
+
+/**
+ * A tree with an open rebase or bisect has old files, on which a check would pass wrongly. But git
+ * and shells have to end that state, and meshwork's own jobs only look after containers.
+ */
+export function mayStartDuringRebase({ spec }: LeasedJob, { typed }: JobProject): boolean {
+  if (spec.shell === true || spec.serves !== undefined || isGitCommand(spec.command)) return true;
+  return typed.invocations.some((one) => isInteractiveShell(one, spec.terminal !== null));
+}
 
 /** Whether the executor has so little left to do that the job need not wait for `ws.ready`. */
 export function isReadyOnceFilled(
@@ -72,6 +83,6 @@ export function noticesOfRound(
 }
 
 function olderFilesNotices({ nodeName }: TreeTerms, { fault }: RoundOutcome): string[] {
-  if (fault === null) return [];
+  if (fault === null || fault.isRebaseThere) return [];
   return [`the files on ${nodeName} are older than those here, since ${fault.message}`];
 }

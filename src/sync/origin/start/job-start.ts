@@ -38,7 +38,12 @@ import type { Demand } from '../round-request.ts';
 import { treeIdOf, type TreeJob } from '../tree-jobs.ts';
 import { mayStayHere } from '../wrong-clocks.ts';
 import { isTakenByComparison, needsSnapshot, type WantedTree } from './compared-runs.ts';
-import { arrangeShortcuts, isReadyOnceFilled, noticesOfRound } from './hand-over.ts';
+import {
+  arrangeShortcuts,
+  isReadyOnceFilled,
+  mayStartDuringRebase,
+  noticesOfRound,
+} from './hand-over.ts';
 import { whyOutputsAreRefused } from './linked-outputs.ts';
 import { syncOtherTrees } from './other-trees.ts';
 import type { RepeatedNotices } from './repeated-notices.ts';
@@ -59,6 +64,7 @@ import { asGranted, needsPrivateTree, treeJobOf, treeMessageOf } from './tree-re
 const PREPARE_STALL_MS_MAX = 35 * 60_000;
 const COMPARISON_POLL_MS = 250;
 const IN_COMPARISON = 'its copy of the project is in use by a comparison';
+const ONLY_GIT = 'Until then that node gets no files, and only git and shells start there';
 
 export interface SharedByStarts {
   /** The start of each job that is under way. A start that was ended or replaced is not listed. */
@@ -329,6 +335,9 @@ export class JobStart {
     const { rounds, jobs } = this.#options;
     if (outcome.missedForClock !== undefined && mayStayHere(scanned))
       return this.#avoidForClock(scanned, outcome.missedForClock);
+
+    if (outcome.fault?.isRebaseThere && !mayStartDuringRebase(this.job, scanned))
+      return this.#fail({ code: 'refused', message: `${outcome.fault.message}. ${ONLY_GIT}` });
 
     const otherJobs = rounds.jobsIn(terms);
     // A run of `compare` still has changes in the tree that this round could not shelve, as when

@@ -193,7 +193,7 @@ function pauseDuringRebaseThere(
   const pauseReason = mustPause ? rebaseText(request.nodeName) : null;
 
   if (pauseReason !== syncState.facts.pauseReason) syncState.update({ pauseReason });
-  if (pauseReason !== null) throw new RoundError('paused', pauseReason);
+  if (pauseReason !== null) throw new RoundError('paused', pauseReason, { isRebaseThere: true });
 }
 
 const rebaseText = (node: string): string =>

@@ -70,10 +70,10 @@ test.each([
 
 test('a job that starts on a named node while rounds are paused is told that its files are old', async () => {
   const rig = newRig();
-  rig.tell = () => ({ fault: { code: 'paused', message: 'a rebase is under way there' } });
+  rig.tell = () => ({ fault: { code: 'paused', message: 'another branch is checked out' } });
   expect(await rig.start(1)).toMatchObject({ kind: 'synced' });
   expect(rig.notices.get(jobId(1))).toEqual([
-    'the files on beta are older than those here, since a rebase is under way there',
+    'the files on beta are older than those here, since another branch is checked out',
   ]);
 });
 
