@@ -2,9 +2,13 @@ import type { AttemptJournal, TriesByHand, TrackStore } from '../jobs/index.ts';
 import type { ThisNode } from '../mesh/index.ts';
 import type { ApiResults } from '../protocol/control-reports.ts';
 import type { ApiParams } from '../protocol/control-requests.ts';
-import { type OnlyCopies, onlyCopiesText } from '../protocol/sync/only-copies.ts';
+import {
+  keptChangesNotices,
+  type OnlyCopies,
+  onlyCopiesText,
+} from '../protocol/sync/only-copies.ts';
 import type { ExecutorFiles, ProjectFiles } from '../sync/index.ts';
-import { cliCommand, type NodeId, quoteWord, sumOf } from '../util/index.ts';
+import { cliCommand, MeshError, type NodeId, quoteWord, sumOf } from '../util/index.ts';
 import type { ApiHandlers } from './control/server.ts';
 import { onlyCopiesAtStake, type OnlyCopiesOptions } from './data-left-behind.ts';
 import { findKeptFiles } from './kept-files.ts';
@@ -17,7 +21,10 @@ import { writeLogHandlers } from './write-log-requests.ts';
 
 export interface ProjectRequestsOptions extends ThisNode, ShelfRequestsOptions {
   readonly files: ProjectFiles &
-    Pick<ExecutorFiles, 'list' | 'remove' | 'pruneTrees' | 'onlyCopies' | 'leftovers'>;
+    Pick<
+      ExecutorFiles,
+      'list' | 'remove' | 'pruneTrees' | 'onlyCopies' | 'onlyCopiesByName' | 'leftovers'
+    >;
   readonly jobs: OnlyCopiesOptions['jobs'] & TreeRootOptions['jobs'];
   readonly environments: SecretRequestsOptions['environments'];
   readonly triesByHand: TriesByHand;
@@ -143,11 +150,12 @@ const WHY_BUSY = {
  */
 async function removeWorkspaces(
   options: ProjectRequestsOptions,
-  { names }: ApiParams<'workspaces_rm'>,
+  { names, force = false }: ApiParams<'workspaces_rm'>,
 ): Promise<ApiResults['workspaces_rm']> {
   const { files, projects } = options;
   const namesOrAll = names.length === 0 ? null : names;
-  const trees = await files.remove(namesOrAll);
+  if (namesOrAll !== null && !force) await refuseToLoseResults(options, names);
+  const trees = await files.remove(namesOrAll, force);
   const stores = await files.freeStores(
     namesOrAll,
     projects.shelfTerms.conflictsFolder,
@@ -168,4 +176,19 @@ async function removeWorkspaces(
       `not removed, since a job uses it or it is unknown: ${namesNotRemoved.join(', ')}`,
     );
   return { removed, bytes: trees.bytes + stores.bytes, notices };
+}
+
+/** @throws MeshError `refused` if a tree or shelf of these projects has the only copy of something */
+async function refuseToLoseResults(
+  options: ProjectRequestsOptions,
+  names: readonly string[],
+): Promise<void> {
+  const { files } = options;
+  const shelves = (await files.listStores()).filter(({ name }) => names.includes(name));
+  const losses = [
+    ...onlyCopyNotices(options, await files.onlyCopiesByName(names)),
+    ...shelves.flatMap(keptChangesNotices),
+  ];
+  if (losses.length > 0)
+    throw new MeshError('refused', `nothing was removed, since ${losses.join('; ')}`);
 }

@@ -219,7 +219,11 @@ export const apiRequestSchema = z.discriminatedUnion('method', [
   /**
    * `names` are those that `workspaces` shows. An empty list removes all trees that no job uses.
    */
-  request('workspaces_rm', { names: z.array(z.string().min(1).max(300)).max(PEERS_MAX) }),
+  request('workspaces_rm', {
+    names: z.array(z.string().min(1).max(300)).max(PEERS_MAX),
+    /** Gives up the only copies of the named projects. Without it, those get the request `refused`. */
+    force: z.boolean().optional(),
+  }),
   request('prune_trees', { removes: z.boolean() }),
   /** Compares the project around `cwd` with its tree on that node, or with all its trees. */
   request('workspaces_check', { cwd: absolutePath, node: typedNode.optional() }),

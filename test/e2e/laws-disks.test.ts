@@ -170,7 +170,7 @@ describe('the limit of the shelf', () => {
 
     const second = await writeHook('second');
     const afterSecond = await storeOf(root);
-    await mesh.node('a').must(['workspaces', 'rm', afterSecond.name]);
+    await mesh.node('a').must(['workspaces', 'rm', afterSecond.name, '--force']);
     return { first, afterPlainRm, second, afterSecond, afterNamedRm: await storeOf(root) };
   });
 

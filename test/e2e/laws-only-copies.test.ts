@@ -20,6 +20,7 @@ import { treeAt } from '../fixtures/tree-places.ts';
 const GIT = 'git -c user.name=u -c user.email=u@x';
 const LEAVES_OUT_LOGS = 'echo logs > .meshworkignore';
 const WRITES_LOG = 'mkdir -p logs; echo result > logs/run.txt';
+const WRITES_HOOK = 'mkdir .husky; echo exit > .husky/pre-commit';
 const CLEAN = { clean: true };
 
 /** The nodes `here` and `there`, and projects that the first sends to the second. */
@@ -262,8 +263,29 @@ describe('a tree on a node of the same kind', () => {
     const source = new RegExp(`of ${kept}: .*? cp (\\S+) \\.`).exec(advice)?.[1] ?? advice;
     await daemons.here.must(['cp', source, '.'], { cwd: root });
     expect(readFileSync(join(root, 'logs/run.txt'), 'utf8')).toBe('result\n');
-    await daemons.there.must(['workspaces', 'rm', (await daemons.listed(kept))?.name ?? '']);
+    const name = (await daemons.listed(kept))?.name ?? '';
+    await daemons.there.must(['workspaces', 'rm', name, '--force']);
     expect(daemons.treeOf(kept)).toBeNull();
+  });
+
+  it.each([
+    { what: 'a result in a tree', node: 'there', line: WRITES_LOG, named: /only copy of logs/ },
+    { what: 'a held change', node: 'here', line: WRITES_HOOK, named: /are still held/ },
+  ] as const)('a removal by name is refused for $what', async ({ node, line, named }) => {
+    const nodes = await TwoNodes.inProcess();
+    await nodes.run(nodes.project(LEAVES_OUT_LOGS), line);
+    const { workspaces, projects } = await nodes[node].call('workspaces', {});
+    const names = [...workspaces, ...projects].map(({ name }) => name);
+    await expect(nodes[node].call('workspaces_rm', { names })).rejects.toThrow(named);
+  });
+
+  it('a tree with nothing but copies is removed by name without a question', async () => {
+    const nodes = await TwoNodes.inProcess();
+    await nodes.run(nodes.project(LEAVES_OUT_LOGS), WRITES_LOG);
+    const root = nodes.project();
+    await nodes.run(root, 'echo two > source');
+    await nodes.there.call('workspaces_rm', { names: [(await nodes.listed(root))?.name ?? ''] });
+    expect(nodes.treeOf(root)).toBeNull();
   });
 
   it('a tree is not overwritten for the next --clean while it has results', async () => {

@@ -349,7 +349,7 @@ describe('a full quota', { timeout: LONG_MS }, () => {
     const whileFull = await quotaChecks();
     const fateOfLive = await desk.fateOf(live);
 
-    await desk.tower.must(['workspaces', 'rm', name]);
+    await desk.tower.must(['workspaces', 'rm', name, '--force']);
     await desk.run(desk.checkout, 'true');
     return { routed, explained, whileFull, fateOfLive, afterwards: await quotaChecks() };
   });

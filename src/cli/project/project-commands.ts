@@ -4,6 +4,7 @@ import {
   formatDuration,
   formatSize,
   cliCommand,
+  hasCode,
   nothingChanged,
   sumOf,
 } from '../../util/index.ts';
@@ -14,9 +15,11 @@ import {
   colourWanted,
   marked,
   printAnswer,
+  printError,
   printReport,
   terminalColumns,
 } from '../output/print.ts';
+import { canAsk, requireYes } from '../output/questions.ts';
 import { type Cell, fitted, headerOf, painter, textTable } from '../output/text-table.ts';
 import type { ApiClient } from '../../client/api-client.ts';
 import { answersOf, choiceOfAnswers } from '../../client/variable-answers.ts';
@@ -47,6 +50,7 @@ function addWorkspacesCommand(program: CliCommand): void {
       "remove copies of other nodes' projects, and what `undo` needs of your own; with a name, held changes too",
     )
     .argument('[name...]', 'projects, as `ls` shows them; default: all that no job uses')
+    .option('--force', 'with a name: do not ask, even if files exist nowhere else')
     .example('meshwork workspaces rm')
     .runs(removeWorkspacesCommand);
   workspaces
@@ -173,9 +177,17 @@ export async function workspacesCommand(context: CliContext): Promise<void> {
 export async function removeWorkspacesCommand(
   context: CliContext,
   names: string[],
+  { force = false }: { readonly force?: boolean } = {},
 ): Promise<number> {
   refuseEmptyNameOrTooMany(names, 'workspace');
-  const report = await askDaemon(context.connect, 'workspaces_rm', { names });
+  const remove = (givesUp: boolean) =>
+    askDaemon(context.connect, 'workspaces_rm', { names, force: givesUp });
+  const report = await remove(force).catch(async (error: unknown) => {
+    if (!hasCode(error, 'refused') || !canAsk(context.json)) throw error;
+    printError(error.message);
+    await requireYes('Give them up?');
+    return remove(true);
+  });
 
   const { removed, bytes, notices } = report;
   const isUnchanged = removed.length === 0 && bytes === 0;

@@ -33,7 +33,7 @@ export function onlyCopiesText(
   const what = `${node} has the only copy of ${namesOf(names, names.length + more)} of ${root}`;
   const save = `\`${cliCommand(`cp ${example} .`)}\` or \`--out\` fetches such files, and \`apply JOB\` a job's changes`;
   return escapeControls(
-    `${what}: ${save}. \`meshwork workspaces rm ${quoteWord(name)}\` on ${node} gives them up`,
+    `${what}: ${save}. \`meshwork workspaces rm ${quoteWord(name)} --force\` on ${node} gives them up`,
   );
 }
 
@@ -51,7 +51,7 @@ export function keptChangesNotices({ name, root, waiting }: HeldChanges): string
   if (job === undefined) return [];
   const jobs = others.length === 0 ? `job ${job}` : `${waiting.length} jobs`;
   const save = `\`${cliCommand(`apply ${job}`)}\` takes ${others.length === 0 ? 'them' : 'the oldest'}`;
-  const giveUp = `\`${cliCommand(`workspaces rm ${quoteWord(name)}`)}\` deletes all its saved versions`;
+  const giveUp = `\`${cliCommand(`workspaces rm ${quoteWord(name)} --force`)}\` deletes all its saved versions`;
   return [escapeControls(`changes of ${jobs} to ${root} are still held: ${save}, and ${giveUp}`)];
 }
 

@@ -347,10 +347,22 @@ export class ExecutorOperations {
    * Proves afresh what the trees here hold that exists nowhere else.
    * @param ofOrigin restricts that to one origin's trees
    */
-  async onlyCopies(ofOrigin?: NodeId): Promise<OnlyCopies[]> {
+  onlyCopies(ofOrigin?: NodeId): Promise<OnlyCopies[]> {
+    const isWanted = ({ origin }: ProjectTrees) => ofOrigin === undefined || ofOrigin === origin;
+    return this.#onlyCopiesOf(this.#projects().filter(isWanted));
+  }
+
+  /** The same for the trees that `remove` would take by these names. */
+  onlyCopiesByName(names: readonly string[]): Promise<OnlyCopies[]> {
+    const isUnused = ({ trees }: ProjectTrees) => trees.every(({ leases }) => leases.size === 0);
+    return this.#onlyCopiesOf(
+      this.#projects().filter((one) => names.includes(one.name) && isUnused(one)),
+    );
+  }
+
+  async #onlyCopiesOf(projects: readonly ProjectTrees[]): Promise<OnlyCopies[]> {
     const found: OnlyCopies[] = [];
-    for (const { origin, name, root, trees } of this.#projects()) {
-      if (ofOrigin !== undefined && ofOrigin !== origin) continue;
+    for (const { name, root, trees } of projects) {
       await this.#waitForCalls(trees);
       for (const tree of trees) await this.#spare.prove(tree);
       found.push(...trees.flatMap((tree) => onlyCopiesNotedIn(tree, name, root)));
@@ -359,14 +371,16 @@ export class ExecutorOperations {
   }
 
   /**
-   * Removes the unused trees of the named projects, whatever they hold. Null means all trees that
-   * are spare.
+   * Removes the unused trees of the named projects. Those with only copies stay, unless these are
+   * given up. Null means all trees that are spare.
    */
-  remove(names: readonly string[] | null): Promise<TreeRemoval> {
+  remove(names: readonly string[] | null, givesUpOnlyCopies = false): Promise<TreeRemoval> {
     if (names === null)
       return this.#removeEach(this.#projects(), (tree) => this.#removeIfIdle(tree));
     const named = this.#projects().filter(({ name }) => names.includes(name));
-    return this.#removeEach(named, (tree) => this.#spare.giveUp(tree));
+    return this.#removeEach(named, (tree) =>
+      givesUpOnlyCopies ? this.#spare.giveUp(tree) : this.#spare.removeIfProved(tree),
+    );
   }
 
   /** Measures each tree, and proves afresh whether it is spare. If it `removes`, such a tree goes. */

@@ -251,7 +251,7 @@ export function declareOwners(rig: ContainerRig): void {
       await run(project, inContainer(engine, `cd uploads; umask 077; ${BUILD}`, '--user node'));
       const projectFolder = dirname(dirname(rig.treeOf(project)));
 
-      await rig.builder.must(['workspaces', 'rm', await workspaceOf(project)]);
+      await rig.builder.must(['workspaces', 'rm', await workspaceOf(project), '--force']);
 
       expect(existsSync(projectFolder)).toBe(false);
     }),
@@ -263,10 +263,12 @@ export function declareOwners(rig: ContainerRig): void {
     const projectFolder = dirname(dirname(rig.treeOf(project)));
     const names = [await workspaceOf(project)];
 
-    const { notices } = await withoutDocker(() => rig.builder.call('workspaces_rm', { names }));
+    const { notices } = await withoutDocker(() =>
+      rig.builder.call('workspaces_rm', { names, force: true }),
+    );
     expect(notices).toEqual([expect.stringContaining(`sudo rm -rf ${projectFolder}/trash`)]);
 
-    await rig.builder.call('workspaces_rm', { names });
+    await rig.builder.call('workspaces_rm', { names, force: true });
     expect(existsSync(projectFolder)).toBe(false);
   });
 }

@@ -286,8 +286,29 @@ describe('workspaces', () => {
     '`workspaces rm` with the names $names tells what has gone',
     async ({ names, report, says }) => {
       expect(await removeWorkspacesCommand(textContext(daemon(report)), names)).toBe(0);
-      expect(asked).toEqual([['workspaces_rm', { names }]]);
+      expect(asked).toEqual([['workspaces_rm', { names, force: false }]]);
       expect(printed).toBe(says);
+    },
+  );
+
+  const atStake = new MeshError('refused', 'tower has the only copy of logs');
+
+  test('`workspaces rm NAME` names the only copies, and gives them up after a yes', async () => {
+    vi.spyOn(questions, 'canAsk').mockReturnValue(true);
+    vi.spyOn(questions, 'requireYes').mockResolvedValue();
+    await removeWorkspacesCommand(textContext(daemon(atStake, removal)), ['app']);
+    expect(errors).toContain('logs');
+    expect(asked.at(-1)).toEqual(['workspaces_rm', { names: ['app'], force: true }]);
+  });
+
+  test.each([true, false])(
+    '`workspaces rm NAME` keeps only copies without a yes (terminal: %s)',
+    async (hasTerminal) => {
+      vi.spyOn(questions, 'canAsk').mockReturnValue(hasTerminal);
+      vi.spyOn(questions, 'requireYes').mockRejectedValue(new MeshError('refused', 'no'));
+      const removing = removeWorkspacesCommand(textContext(daemon(atStake, removal)), ['app']);
+      await expect(removing).rejects.toMatchObject({ code: 'refused' });
+      expect(asked).toHaveLength(1);
     },
   );
 
