@@ -4,8 +4,11 @@ import { join } from 'node:path';
 import { onlyAsksAboutMachine } from '../../commands/rules/machine-questions.ts';
 import { aimOf } from '../../commands/rules/purpose.ts';
 import type { ReasonToStay } from '../../commands/rules/reasons-to-stay.ts';
-import { realPathOrNull, userNamesIn } from '../../platform/files/user-files.ts';
+import { UNREADABLE, whenThere } from '../../platform/files/if-there.ts';
+import { realPathOrNull, userFiles, userNamesIn } from '../../platform/files/user-files.ts';
 import { escapeControls, quoteWord } from '../../util/index.ts';
+import { isLog } from '../rules/round/path-states.ts';
+import { isCacheName } from '../rules/tool-caches.ts';
 import type { JobProject } from './job-project.ts';
 import { fromOwnFolder } from './joined-folders.ts';
 import type { Submission } from './unscanned-project.ts';
@@ -15,6 +18,8 @@ const LINK_OF_TOOL = /(?:^|\/)(?:\.|bazel-|node_modules(?:\/|$))/;
 const STORE_OF_TOOL = /^\/(?:nix|gnu)\/store\//;
 /** A folder with one of these is a build, a cache or an environment, which a node makes anew. */
 const MARKS_OF_TOOLS = ['CACHEDIR.TAG', 'CMakeCache.txt', 'pyvenv.cfg'];
+/** A link with more folders behind it counts as one to data. */
+const FOLDERS_SEARCHED_MAX = 256;
 
 export async function whyLinkedFolderRefuses(
   { project, survey }: JobProject,
@@ -46,7 +51,22 @@ function isScriptOrTest({ spec, classified }: Submission): boolean {
 
 async function holdsUsersFiles(folder: string): Promise<boolean> {
   const names = STORE_OF_TOOL.test(folder) ? [] : await userNamesIn(folder);
-  return names.length > 0 && !MARKS_OF_TOOLS.some((mark) => names.includes(mark));
+  if (names.length === 0 || MARKS_OF_TOOLS.some((mark) => names.includes(mark))) return false;
+  return !(await holdsOnlyLogsAndCaches(folder));
+}
+
+async function holdsOnlyLogsAndCaches(top: string): Promise<boolean> {
+  const folders = [top];
+  for (const folder of folders) {
+    for (const name of await userNamesIn(folder)) {
+      if (isLog(name) || isCacheName(name)) continue;
+      const path = join(folder, name);
+      const stat = await whenThere(userFiles.lstat(path), UNREADABLE);
+      if (stat?.isDirectory() !== true || folders.length >= FOLDERS_SEARCHED_MAX) return false;
+      folders.push(path);
+    }
+  }
+  return true;
 }
 
 /** `--sync` joins only folders that have more in common than `/`. */

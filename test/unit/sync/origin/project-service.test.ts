@@ -678,6 +678,7 @@ test.each<LinkRow>([
     command: { mustLeave: undefined },
     spec: { target: { kind: 'node', node: 'tower' } },
   },
+  { what: 'a script whose data lies among logs', disk: { 'data/a.log': '', 'data/b/c.csv': '' } },
 ])('$what is refused if a link leads to a folder on another disk', async (row) => {
   expect(await reasonForLink(row)).toMatchObject({
     kind: 'linked folder',
@@ -693,6 +694,11 @@ test.each<LinkRow>([
   { what: "a script beside an editor's link", link: '.vscode' },
   { what: "a script beside Cargo's folder", link: 'target', disk: { 'data/CACHEDIR.TAG': '' } },
   { what: 'a script beside a link to a file', disk: { data: '' } },
+  {
+    what: 'a test beside a link to logs and caches',
+    command: { purpose: 'check', programUse: 'tests' },
+    disk: { 'data/a.log': '', 'data/may/b.log': '', 'data/.mypy_cache/c.json': '' },
+  },
 ])('$what may be sent away although a link leads out of the project', async (row) => {
   expect(await reasonForLink(row)).toMatchObject({ kind: 'unsent path' });
 });
