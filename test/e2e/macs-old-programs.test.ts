@@ -1,5 +1,5 @@
 import { spawnSync } from 'node:child_process';
-import { readFileSync, realpathSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, realpathSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { nextSecondBegins } from '../fixtures/apples-make.ts';
@@ -8,6 +8,7 @@ import { folderOfRun } from '../fixtures/run-folder.ts';
 import { sharedRun } from '../fixtures/shared-run.ts';
 import { writeScript } from '../fixtures/temporary-folder.ts';
 import { ranOn, type RunDocument, UnlikeMachines } from '../fixtures/unlike-machines.ts';
+import { until } from '../fixtures/until.ts';
 
 const FILES = {
   '.gitignore': 'app\n*.o\nbuild/\n',
@@ -192,17 +193,17 @@ describe.skipIf(lacks('make', 'gcc'))('two Macs that each keep their own build',
 
   const testsThere = sharedRun(async () => {
     const root = machines.project(FILES);
-    const breakHere = async (exitCode: number): Promise<void> => {
-      await edit(root, exitCode);
-      ranOn('desk', await machines.on('desk', root, 'make'));
+    const buildHere = async (): Promise<void> => {
+      await nextSecondBegins();
+      ranOn('desk', await machines.on('desk', root, 'make -B'));
     };
     ranOn('laptop', await machines.on('laptop', root, 'make test'));
-    await breakHere(1);
+    await buildHere();
     const failed = await machines.on('laptop', root, 'sh test.sh 1');
     const noTest = await machines.on('laptop', root, 'ls');
     const first = await machines.on('laptop', root, 'sh test.sh');
     const second = await machines.on('laptop', root, 'sh test.sh');
-    await breakHere(2);
+    await buildHere();
     const afterNextBuild = await machines.on('laptop', root, 'sh test.sh');
     return { failed, noTest, first, second, afterNextBuild };
   });
@@ -226,37 +227,73 @@ describe.skipIf(lacks('make', 'gcc'))('two Macs that each keep their own build',
     },
   );
 
-  const namedTests = sharedRun(async () => {
-    const root = machines.project({ ...FILES, 'other.test.js': `const app = 'app';\n` });
+  /** The laptop has built `app` before an edit, and the desk after it. */
+  async function outdatedOnLaptop(exitCode: number): Promise<string> {
+    const root = machines.project(FILES);
     await machines.on('laptop', root, 'make test');
-    await nextSecondBegins();
+    await edit(root, exitCode);
     await machines.on('desk', root, 'make');
-    const ofSameSources = await machines.on('laptop', root, 'node --test');
-    await edit(root, 0);
-    await machines.on('desk', root, 'make');
-    const refused = await machines.on('laptop', root, 'node --test');
-    const otherFile = await machines.on('laptop', root, 'node --test other.test.js');
-    const advice = /`(make .*)`/.exec(refused.error?.message ?? '')?.[1] ?? 'false';
-    const advised = await machines.on('laptop', root, advice);
-    const afterAdvice = await machines.on('laptop', root, 'node --test');
-    return { ofSameSources, refused, otherFile, advised, afterAdvice };
+    return root;
+  }
+
+  const namedTests = sharedRun(async () => {
+    const root = await outdatedOnLaptop(1);
+    const startsIt = await machines.on('laptop', root, 'sh test.sh');
+    const codeHere = codeOfApp(root);
+    const kept = await machines.on('laptop', root, 'ls ../../*.slot/outdated');
+    const routed = await machines.bash(root, 'node --test');
+    return { startsIt, codeHere, kept, routed };
   });
 
-  it("tests that name the named Mac's old program are refused before they start", async () => {
-    expect((await namedTests()).refused).toMatchObject({
-      executed_on: null,
-      error: {
-        message: expect.stringMatching(/app\.test\.js names app.*`make app && node --test`/),
-      },
+  it("a suite that starts the named Mac's outdated program fails, and is told why", async () => {
+    const { startsIt } = await namedTests();
+    expect(startsIt).toMatchObject({ executed_on: 'laptop', return_code: 127 });
+    expect(onPrograms(startsIt)).toEqual([expect.stringMatching(/^app on laptop .*set aside/)]);
+  });
+
+  it('a program that is set aside on the node stays as it is here', async () => {
+    expect((await namedTests()).codeHere).toBe(1);
+  });
+
+  it('the node keeps a program that is set aside', async () => {
+    expect((await namedTests()).kept.stdout).toMatch(/^app\b/);
+  });
+
+  it('a routed test still avoids the Mac whose program is set aside', async () => {
+    expect((await namedTests()).routed).toMatchObject({
+      executed_on: 'desk',
+      route: expect.stringContaining('laptop has an older build of app'),
     });
   });
 
-  it.each(['ofSameSources', 'otherFile', 'advised', 'afterAdvice'] as const)(
-    'tests that meet no old program run on the named Mac: %s',
-    async (step) => {
-      expect((await namedTests())[step]).toMatchObject({ executed_on: 'laptop', success: true });
-    },
-  );
+  it('a suite that runs make itself passes on the named Mac whose program is outdated', async () => {
+    const root = await outdatedOnLaptop(0);
+    const suite = `require('node:child_process').execSync('make && ./app');\n`;
+    writeFileSync(join(root, 'app.test.js'), suite);
+    ranOn('laptop', await machines.on('laptop', root, 'node --test'));
+  });
+
+  const besideJob = sharedRun(async () => {
+    const root = await outdatedOnLaptop(0);
+    const waits = 'touch begun; until [ -e go ]; do sleep 0.1; done; ./app';
+    const words = ['run', '--on', 'laptop', '--live', '--', waits];
+    const running = machines.mesh.node('desk').run(words, { cwd: root });
+    await until('the other job runs', () => existsSync(join(root, 'begun')));
+    const test = await machines.on('laptop', root, 'sh test.sh');
+    writeFileSync(join(root, 'go'), '');
+    return { test, other: await running };
+  });
+
+  it('a test is refused while another job uses the tree with the outdated program', async () => {
+    expect((await besideJob()).test).toMatchObject({
+      return_code: null,
+      error: { message: expect.stringMatching(/app on laptop is outdated.*another job/) },
+    });
+  });
+
+  it('a job that runs keeps its outdated program', async () => {
+    expect((await besideJob()).other).toMatchObject({ code: 0 });
+  });
 
   const routedTests = sharedRun(async () => {
     const root = machines.project(FILES);

@@ -249,6 +249,8 @@ export const treeCallSchema = z.discriminatedUnion('op', [
     op: z.literal('rename'),
     renames: shortList(z.object({ from: filePathSchema, to: filePathSchema })),
   }),
+  /** Moves outdated programs out of the tree, into the folder of its records. */
+  z.object({ op: z.literal('setAside'), paths: shortList(filePathSchema) }),
   /** Writes uv's records of built packages with the times of their files there, and pnpm's state. */
   z.object({ op: z.literal('uv'), records: shortList(uvRecordSchema) }),
   /** Writes pnpm's record of an install, or reads it if there is no `text`. */
@@ -383,6 +385,8 @@ export const TREE_ANSWERS = {
   uv: z.null(),
   pnpm: z.string(),
   rename: shortList(z.boolean()),
+  /** For each path, whether the tree is now without it. */
+  setAside: shortList(z.boolean()),
   place: shortList(z.union([z.boolean(), z.string().max(32)])),
   finish: z.null(),
   audit: longList(z.tuple([anyPath, diskStateSchema])),

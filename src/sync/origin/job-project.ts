@@ -67,6 +67,8 @@ export interface JobProject extends Scanned {
   readonly wantsBuildHere: boolean;
   /** The job is run for its build on a node that the user has named, without `--os` or `--out`. */
   readonly isNamedBuild: boolean;
+  /** The job is a test that compiles nothing, on a node that the user has named, without `--os`. */
+  readonly isNamedTest?: boolean | undefined;
   readonly endsInCheck?: boolean | undefined;
   readonly losesPrograms?: LostPrograms | undefined;
   readonly programUse?: ProgramUse | undefined;

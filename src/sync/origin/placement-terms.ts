@@ -40,8 +40,6 @@ interface PlacementFacts extends Pick<WorkspaceTerms, 'imagesAt'> {
   readonly reasonOfBundle: ReasonToStay | null;
   /** The programs here that the job builds for its tests. */
   readonly programsOfTests: readonly string[];
-  /** By node, why the job's tests would pass on an outdated program there. */
-  readonly oldPrograms: ReadonlyMap<NodeId, string>;
   readonly canRunHere: boolean;
   readonly hasSlots: boolean;
   readonly acceptsAnyPlatform: boolean;
@@ -82,7 +80,7 @@ export function placementTermsOf(facts: PlacementFacts): WorkspaceTerms {
 
   return {
     needsOwnPath: whyNeedsOwnPath(survey, scanned.typed, rootsOf(project)) ?? ofCoverage,
-    refusedBy: (node) => refusalOfDependencies(facts, node) ?? refusalOfOldProgram(facts, node),
+    refusedBy: (node) => refusalOfDependencies(facts, node),
     lockAdvice: scanned.installPlan.ok ? undefined : scanned.installPlan.error.lockAdvice,
     bytesTo: (node) => transferTo(facts, node).bytes + dependencyBytesTo(facts, node),
     lacksCopy: (node) => lacksSources(scanned, node) || dependencyBytesTo(facts, node) > 0,
@@ -226,14 +224,6 @@ function whyTestLeavesOldProgram(
     grammar: 'predicate',
     programs,
   };
-}
-
-function refusalOfOldProgram(
-  { oldPrograms, placeDifference }: PlacementFacts,
-  node: NodeId,
-): { readonly code: 'products'; readonly text: string } | null {
-  const text = oldPrograms.get(node);
-  return text === undefined || placeDifference(node) === null ? null : { code: 'products', text };
 }
 
 /** Names ignored files too large for automatic routing to send, unless a node has newer ones. */

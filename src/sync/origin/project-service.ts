@@ -61,7 +61,7 @@ import {
   whyProjectStays,
 } from './placement-terms.ts';
 import { ProducingJobs, staleProductsNotice } from './products-elsewhere.ts';
-import { programsOfCargoTests, refusalsForOldPrograms } from './programs-of-tests.ts';
+import { programsOfCargoTests } from './programs-of-tests.ts';
 import { decisionsOf, fromOwnFolder, patternOf, rootsOf, settingsOf } from './joined-folders.ts';
 import { withoutLaterMembers } from './later-members.ts';
 import { type ProjectRegistry, PROJECTS_MAX } from './project-registry.ts';
@@ -202,7 +202,6 @@ export class ProjectService {
       hasSlots,
       reasonOfBundle: canRunHere && mayMakeBundle ? await whyBundleStays(scanned, env) : null,
       programsOfTests: programsOfCargoTests(scanned, submission),
-      oldPrograms: await refusalsForOldPrograms(scanned, submission),
       acceptsAnyPlatform: spec.requires.os === 'any',
       isForModel: spec.from_mcp === true,
       machinesRouteOs: () => currentRouteOs(home.config, config),

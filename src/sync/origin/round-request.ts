@@ -46,6 +46,7 @@ export interface Demand {
   readonly starting?: {
     readonly job: JobId;
     readonly isCompared?: boolean | undefined;
+    readonly isNamedTest?: boolean | undefined;
     readonly onProgress: (progress: RoundProgress) => void;
     /** Called before the project's next round begins, so that the next round knows of the job. */
     readonly onRoundEnded: (outcome: RoundOutcome) => void;
@@ -109,6 +110,7 @@ export function roundRequestOf(due: DueRound, sources: RequestSources): RoundReq
     followsInstall: isDemandedFor(due, 'installed'),
     starting: demands.flatMap(({ starting }) => starting?.job ?? []),
     startsComparison: demands.some(({ starting }) => starting?.isCompared),
+    namedTests: demands.flatMap(({ starting }) => (starting?.isNamedTest ? starting.job : [])),
     includedByStarting: demands.flatMap((demand) =>
       demand.starting === undefined ? [] : (demand.terms.scan.typedInclude ?? []),
     ),

@@ -2,7 +2,7 @@
 // that needs a scan.
 import { relative } from 'node:path';
 import { bytesOfText, holdsPath, messageOf, nothingRun, type Variables } from '../../util/index.ts';
-import type { Caller, CargoTest } from '../../commands/index.ts';
+import type { CargoTest } from '../../commands/index.ts';
 import type { Classification } from '../../commands/rules/classify.ts';
 import { isLive } from '../../commands/rules/lasting-jobs.ts';
 import type { PlacementRequest } from '../../commands/rules/placement-request.ts';
@@ -24,8 +24,6 @@ import type { Scanned } from './scan-queue.ts';
 export type ClassifiedCommand = Pick<Classification, 'class' | 'typed'> &
   Pick<PlacementRequest, 'mustLeave'>;
 
-export type RunnerCall = Pick<Caller['calls'][number], 'program' | 'words' | 'folder'>;
-
 export type CommandFacts = ClassifiedCommand &
   Pick<Classification, 'invocations' | 'files' | 'servesOrWatches' | 'purpose' | 'containers'> &
   Pick<
@@ -40,7 +38,6 @@ export type CommandFacts = ClassifiedCommand &
     readonly mayGoWithoutSecrets?: boolean;
     readonly programMaking?: ProgramMaking;
     readonly cargoTests?: readonly CargoTest[];
-    readonly testRunners?: readonly RunnerCall[];
     readonly endsInCheck?: boolean;
   };
 
@@ -71,6 +68,9 @@ export async function describeUnscanned(
   const asksForPlace = isPlacedByUser || spec.requires.os === 'any';
   const wantsAllBack = sync.returns && !sync.clean && sync.outputs.length === 0;
   const isForBuild = aimOf(classified) === 'products' && wantsAllBack;
+  const isNamedWithoutOs = isLoneNamedJob(spec) && spec.requires.os === null;
+  // A container has programs of its own.
+  const programUse = classified.containers === null ? classified.programUse : undefined;
   return {
     project,
     folder: await folderBelow(project, spec.cwd),
@@ -80,11 +80,11 @@ export async function describeUnscanned(
     files: classified.files,
     purpose: jobPurposeOf(classified),
     wantsBuildHere: isForBuild && !asksForPlace,
-    isNamedBuild: isForBuild && isLoneNamedJob(spec) && spec.requires.os === null,
+    isNamedBuild: isForBuild && isNamedWithoutOs,
+    isNamedTest: programUse === 'tests' && isNamedWithoutOs,
     endsInCheck: classified.endsInCheck,
     losesPrograms: wantsAllBack && !live ? whichProgramsAreLost(submission) : undefined,
-    // A container has programs of its own.
-    programUse: classified.containers === null ? classified.programUse : undefined,
+    programUse,
     needsBuildForCtest: classified.needsBuildForCtest,
     goals: goalsOf(classified),
     sync,
@@ -107,7 +107,7 @@ export async function describeUnscanned(
   };
 }
 
-export const isLoneNamedJob = (spec: JobSpec): boolean =>
+const isLoneNamedJob = (spec: JobSpec): boolean =>
   spec.target.kind === 'node' && !isItemOfBatch(spec);
 
 /** As in `RoundJob.losesPrograms`. Words say little of what a script makes, so the round looks. */

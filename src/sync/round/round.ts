@@ -31,6 +31,7 @@ import { bringGitObjects, moveGitRefs } from './steps/git-steps.ts';
 import { CHANGED_MEANWHILE } from './placing/place-there.ts';
 import { placeFiles } from './steps/place.ts';
 import { removeOutdatedCopies } from './steps/remove-outdated-copies.ts';
+import { setAsidePrograms } from './steps/set-aside-programs.ts';
 import { shelveChanges } from './steps/shelve-changes.ts';
 import { withdrawSecrets } from './steps/withdraw-secrets.ts';
 import { RoundError } from './tree-client.ts';
@@ -79,8 +80,8 @@ export async function runRound(
 }
 
 /**
- * Runs the passes, and then removes outdated copies and withdrawn secrets from the tree. A job may
- * start although syncing is paused, so the removal also happens then.
+ * Runs the passes, and then takes outdated copies and programs, and withdrawn secrets, out of the
+ * tree. A job may start although syncing is paused, so the removal also happens then.
  */
 async function* runToEnd(round: Round): AsyncGenerator<Conclusion> {
   let conclusion = NOTHING_CONCLUDED;
@@ -94,6 +95,7 @@ async function* runToEnd(round: Round): AsyncGenerator<Conclusion> {
   }
 
   conclusion = await removeOutdatedCopies(round, conclusion);
+  conclusion = await setAsidePrograms(round, conclusion);
   const notices = await withdrawSecrets(round);
   yield { ...conclusion, startNotices: [...conclusion.startNotices, ...notices] };
   if (pause !== null) throw pause;

@@ -25,12 +25,14 @@ export type Conclusion = Pick<
   | 'areClocksApart'
   | 'missedForClock'
   | 'isTreeOutdated'
+  | 'refusalOfTests'
   | 'hasLeftOutProducts'
 > & {
   /**
    * Files that were sent to the tree before a rule excluded them, and that have changed here since.
    */
   readonly outdatedCopies?: readonly string[];
+  readonly programsToSetAside?: readonly string[];
 };
 
 export const NOTHING_CONCLUDED: Conclusion = {

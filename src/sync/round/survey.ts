@@ -26,7 +26,6 @@ import {
 } from '../../util/index.ts';
 import { gitDirsOf } from '../git/git-folders.ts';
 import { pinsProject } from '../rules/newest-products.ts';
-import { pathSearch } from '../rules/related-maps.ts';
 import {
   type Budget,
   type IgnoredFileSet,
@@ -45,7 +44,7 @@ import type { ScanRefusal } from '../thread/executor-interface.ts';
 import type { SendCost, SendCosts, Survey, SurveyRequest } from '../thread/origin-interface.ts';
 import { cratesIn } from './cargo-crates.ts';
 import { hashesOfLockfiles } from './lockfile-hash.ts';
-import { outdatedAmong, programsOlderIn } from './notices/old-programs.ts';
+import { programsOlderIn } from './notices/old-programs.ts';
 import { type ScanSummary, summaryOfScan } from './scan-summary.ts';
 import type { ProjectStore } from './state/project-store.ts';
 
@@ -108,33 +107,20 @@ async function surveyOfScan(
       buildTree !== null && isInBuild(scan, summary, bytesOfText(buildTree)),
     costsWithoutTree: cachedCosts(scan, summary, NO_TREE, request.budget),
     costsWithTree: trees.map((tree) => cachedCosts(scan, summary, tree, request.budget)),
-    ...(await oldProgramsOn(request.nodesWithTree, store, scan.entries)),
+    olderPrograms: await olderProgramsOn(request.nodesWithTree, store, scan.entries),
     crates: cratesIn(bytesOfText(project.root), scan.entries),
   };
 }
 
-const TEST_FILE =
-  /(?:^|\/)(?:(?:tests?|__tests__)\/.*|test_[^/]*|conftest|[^/]*[._](?:test|spec))\.(?:py|[cm]?[jt]sx?)$/;
-const testFilesIn = pathSearch<Entry>(
-  (entry, path) => !isProductEntry(entry) && TEST_FILE.test(path),
-);
-
-async function oldProgramsOn(
+function olderProgramsOn(
   nodes: readonly NodeId[],
   store: ProjectStore,
   here: Entries,
-): Promise<Pick<Survey, 'olderPrograms' | 'outdatedPrograms' | 'testFiles'>> {
-  const olderPrograms: string[][] = [];
-  const outdatedPrograms: string[][] = [];
-  for (const node of nodes) {
-    const state = store.syncState(node, SHARED_TREE);
-    const older = await programsOlderIn(state, store, here);
-    olderPrograms.push(older.map(textOfBytes));
-    outdatedPrograms.push(outdatedAmong(older, state, here).map(textOfBytes));
-  }
-
-  const files = outdatedPrograms.flat().length === 0 ? [] : testFilesIn(here).toSorted();
-  return { olderPrograms, outdatedPrograms, testFiles: files.map(textOfBytes) };
+): Promise<string[][]> {
+  return Array.fromAsync(nodes, async (node) => {
+    const older = await programsOlderIn(store.syncState(node, SHARED_TREE), store, here);
+    return older.map(textOfBytes);
+  });
 }
 
 function sharedTreeOn(store: ProjectStore, node: NodeId): TreeState {

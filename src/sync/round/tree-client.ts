@@ -61,6 +61,7 @@ const CALLS_THAT_OUTDATE_CONTENTS = new Set<TreeCall['op']>([
   'read',
   'place',
   'rename',
+  'setAside',
   'clear',
   'removeDependencies',
   'uv',
@@ -320,6 +321,10 @@ export class TreeClient implements Endpoint {
 
   rename(renames: readonly Rename[]): Promise<readonly boolean[]> {
     return this.#callInBatches(renames, (batch) => this.#call({ op: 'rename', renames: batch }));
+  }
+
+  setAside(paths: readonly string[]): Promise<readonly boolean[]> {
+    return this.#callInBatches(paths, (batch) => this.#call({ op: 'setAside', paths: batch }));
   }
 
   async writeUvRecords(records: readonly UvRecord[]): Promise<void> {

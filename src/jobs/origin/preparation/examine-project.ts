@@ -29,7 +29,6 @@ import {
   type FoundReasons,
   type ReasonToStay,
 } from '../../../commands/rules/reasons-to-stay.ts';
-import { isTestRunner } from '../../../commands/rules/test-runners.ts';
 import { repositoryAt } from '../../../platform/files/repository.ts';
 import { sharePlatform } from '../../../protocol/mesh/facts.ts';
 import type { NodeId } from '../../../util/index.ts';
@@ -82,7 +81,6 @@ export async function examineProject(
     programUse: programUseOf(classified.purpose, caller.calls, command.projectLists),
     programMaking: programMakingOf(caller.calls),
     cargoTests: cargoTestsAmong(caller.calls),
-    testRunners: caller.calls.filter(({ invocation }) => isTestRunner(invocation)),
     endsInCheck: endsInCheck(classified.invocations, command.projectLists),
     needsBuildForCtest: runsCtestWithoutBuilding(caller.calls),
     toolsOfOthers: caller.toolsOfOthers,

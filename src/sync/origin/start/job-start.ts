@@ -313,6 +313,7 @@ export class JobStart {
     const starting: Demand['starting'] = {
       job: this.job.key.job,
       isCompared: this.job.spec.compared,
+      isNamedTest: scanned.isNamedTest,
       onProgress: (progress) => this.#reportProgress('syncing', progress),
       onRoundEnded: (outcome) =>
         void this.#failOnError(async () => this.#onRoundEnded(terms, outcome)),
@@ -335,6 +336,8 @@ export class JobStart {
     const { rounds, jobs } = this.#options;
     if (outcome.missedForClock !== undefined && mayStayHere(scanned))
       return this.#avoidForClock(scanned, outcome.missedForClock);
+    if (outcome.refusalOfTests !== undefined && scanned.isNamedTest === true)
+      return this.#fail({ code: 'refused', message: outcome.refusalOfTests });
 
     if (outcome.fault?.isRebaseThere && !mayStartDuringRebase(this.job, scanned))
       return this.#fail({ code: 'refused', message: `${outcome.fault.message}. ${ONLY_GIT}` });

@@ -88,11 +88,17 @@ function isRival(other: RoundJob, job: RoundJob): boolean {
   return other.losesPrograms !== job.losesPrograms;
 }
 
+/** The noted time of a program that is set aside. It is older than any, so routed tests avoid its node. */
+export const SET_ASIDE = -1;
+
 /** Placement can't ask a node for its programs, so their times are kept from round to round. */
 export function noteProgramsThere({ syncState }: Round, { states, scans }: Situation): void {
   const noted = syncState.programsThere;
   const programs = new Set(programsThere(states));
-  for (const path of noted.all.keys()) if (!programs.has(path)) noted.delete(path);
+  for (const [path, madeUs] of noted.all) {
+    const isStillAside = madeUs === SET_ASIDE && !states.there.has(path);
+    if (!programs.has(path) && !isStillAside) noted.delete(path);
+  }
   for (const path of programs)
     noted.set(path, timeOf(states.there.get(path)) - scans.skewMs * 1000);
   noted.flush();
@@ -108,6 +114,11 @@ export async function programsOlderIn(
   return [...(await machineCodeAmong(store.endpoint, filesOf(here, older)))];
 }
 
+async function olderInTree({ syncState, store }: Round, here: Entries): Promise<string[]> {
+  const older = await programsOlderIn(syncState, store, here);
+  return older.filter((path) => syncState.programsThere.get(path) !== SET_ASIDE);
+}
+
 /** Headers count, too. */
 const isCode = (path: string): boolean => isCompiledSource(path) || /\.h(?:h|pp|xx)?$/.test(path);
 const codeIn = pathSearch<Entry>((entry, path) => !isProductEntry(entry) && isCode(path));
@@ -116,11 +127,9 @@ const codeIn = pathSearch<Entry>((entry, path) => !isProductEntry(entry) && isCo
  * Those of the older programs that were built there before the last edit of code. Others may well be
  * the same as here, and a build there would leave them as old as they are.
  */
-export function outdatedAmong(
-  older: readonly string[],
-  { programsThere: noted }: SyncState,
-  here: Entries,
-): string[] {
+export async function outdatedInTree(round: Round, here: Entries): Promise<string[]> {
+  const noted = round.syncState.programsThere;
+  const older = await olderInTree(round, here);
   if (older.length === 0) return [];
   const editedUs = largestOf(codeIn(here).map((path) => timeOf(here.get(path))));
   return older.filter((program) => (noted.all.get(program) ?? Infinity) < editedUs);
@@ -133,7 +142,7 @@ export async function findOlderThere(
 ): Promise<OlderPrograms | undefined> {
   if (!jobs.some((job) => hasResult(job) && job.programUse === 'tests')) return undefined;
 
-  const programs = await programsOlderIn(round.syncState, round.store, here);
+  const programs = await olderInTree(round, here);
   if (programs.length === 0) return undefined;
 
   const notice =

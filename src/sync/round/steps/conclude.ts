@@ -24,6 +24,7 @@ import { noticesOfMissingGit, reportClonesLeft } from '../comparing/clones.ts';
 import { lateDependencyNotices } from '../comparing/kept-dependencies.ts';
 import { noteLargeBuilds } from '../comparing/wanted-products.ts';
 import { bringOutputs } from './out-files.ts';
+import { findProgramsToSetAside } from './set-aside-programs.ts';
 import { CHANGED_MEANWHILE } from '../placing/place-there.ts';
 
 const NONE_OPEN = { here: [], there: [] };
@@ -114,6 +115,7 @@ async function informStartingJobs(round: Round, pass: CompletedPass): Promise<Pa
   ];
   return {
     ...lacked,
+    ...(await findProgramsToSetAside(round, situation)),
     startNotices: allNotices,
     isTreeOutdated: lacked.isTreeOutdated === true || ofLateDependencies.length > 0,
     outdatedCopies: copies.outdated,

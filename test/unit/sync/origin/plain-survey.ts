@@ -50,7 +50,5 @@ export const SURVEY: Survey = {
   costsWithoutTree: lacking(PROJECT_BYTES),
   costsWithTree: [],
   olderPrograms: [],
-  outdatedPrograms: [],
-  testFiles: [],
   crates: [],
 };
