@@ -248,7 +248,7 @@ describe.skipIf(lacks('make', 'gcc'))('two Macs that each keep their own build',
   it("a suite that starts the named Mac's outdated program fails, and is told why", async () => {
     const { startsIt } = await namedTests();
     expect(startsIt).toMatchObject({ executed_on: 'laptop', return_code: 127 });
-    expect(onPrograms(startsIt)).toEqual([expect.stringMatching(/^app on laptop .*set aside/)]);
+    expect(startsIt.notices).toContainEqual(expect.stringMatching(/^app on laptop .*set aside/));
   });
 
   it('a program that is set aside on the node stays as it is here', async () => {
