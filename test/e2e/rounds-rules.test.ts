@@ -367,17 +367,6 @@ describe('while a command runs', () => {
 });
 
 describe('files that are open for writing', () => {
-  it('a product that a live job keeps open comes home only at its end', async () => {
-    const p = await mesh.project(LETTERS);
-    const job = await p.start('n1', LIVE);
-    await job.appendAndKeepOpen('build/x', 'half');
-    await job.round();
-    expect(p.text('build/x')).toBeNull();
-    await job.end();
-    expect(p.text('build/x')).toBe('half');
-    await p.expectAsIfAllRanHere();
-  });
-
   it('a log that a live job keeps open comes home as it grows', async () => {
     const p = await mesh.project(LETTERS);
     const job = await p.start('n1', LIVE);

@@ -44,7 +44,7 @@ const WORKS_ONLY_THERE = {
 
 /** Of several doubts with one consequence, the first in this order is told. */
 const KINDS_OF_DOUBTS = {
-  /** The node's version of a source or a database has lost to the one here. */
+  /** The node's version of a source or a database has lost, or one version of a script's new file. */
   conflict: FAILS,
   /** A job was given up, and a file of it was written here, too. */
   'redone here': { ...FAILS, bindsAll: true },

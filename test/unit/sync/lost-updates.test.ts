@@ -39,6 +39,7 @@ it.each([
     line: insertInto('a.db'),
     options: { ...ITEM, ...BUILD },
   },
+  { what: 'a new ignored file', path: 'out/model', line: 'echo NODE > out/model' },
   { what: 'a file that grew', path: 'out/seen', line: 'echo NODE >> out/seen' },
   { what: 'a new list of records', path: 'out/all.jsonl', line: 'echo NODE >> out/all.jsonl' },
   {
@@ -62,7 +63,10 @@ it.each([
 });
 
 it.each([
-  { what: 'an ignored report', line: 'echo NODE > out/report.txt' },
+  { what: 'an ignored report that was there before', line: 'echo NODE > out/seen' },
+  { what: 'a new report behind `>`', line: 'echo NODE > out/a', options: inWords('> out/a') },
+  { what: 'a new log', line: 'echo NODE > out/run.log' },
+  { what: 'a new file in a folder named cache', line: 'mkdir out/cache; echo NODE > out/cache/a' },
   { what: 'a source behind `>`', line: 'echo NODE > index.json', options: inWords('> index.json') },
   { what: 'the report of a check', line: 'echo NODE > junit.xml', options: CHECK },
   { what: 'the database of a check', line: insertInto('test.db'), options: CHECK },

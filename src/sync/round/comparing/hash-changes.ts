@@ -2,6 +2,7 @@
 import type { Entries, Entry, FileEntry } from '../../../protocol/sync/file-entry.ts';
 import type { Endpoint } from '../../endpoint/folder-endpoint.ts';
 import type { RoundScope } from '../../rules/round/carried-products.ts';
+import { growsHere } from '../../rules/round/early-arrivals.ts';
 import { linksAmongCarried } from '../../rules/round/hard-links.ts';
 import {
   type EndpointName,
@@ -34,9 +35,10 @@ export async function hashChanges(
 ): Promise<Record<EndpointName, HashedEndpoint>> {
   const isDependency = (path: string): boolean =>
     scan.isDependencyFolder(scope.ignoredRootOf(path) ?? '');
+  const growsThere = (path: string): boolean => growsHere(scope, request.jobs, path);
   const [here, there] = await Promise.all([
-    hashOn(store.endpoint, scope, scope.here, toHashHere(scope), isDependency),
-    hashOn(tree, scope, scope.there, toHashThere(scope, request), isDependency),
+    hashOn(store.endpoint, scope, scope.here, toHashHere(scope), isDependency, isLog),
+    hashOn(tree, scope, scope.there, toHashThere(scope, request), isDependency, growsThere),
   ]);
   return { here, there };
 }
@@ -73,10 +75,8 @@ function toHashHere({ agreed, here, there, changed }: RoundScope): string[] {
 /**
  * Picks the files to hash there. An outward round skips those that it would not bring home anyway.
  */
-function toHashThere(
-  { agreed, here, there, changed }: RoundScope,
-  { kind, jobs }: RoundRequest,
-): string[] {
+function toHashThere(scope: RoundScope, { kind, jobs }: RoundRequest): string[] {
+  const { agreed, here, there, changed } = scope;
   const mayJobStillWrite =
     kind === 'full' && jobs.some(({ stage }) => stage !== 'done' && stage !== 'interrupted');
   return [...changed].filter((path) => {
@@ -84,7 +84,9 @@ function toHashThere(
     const agreedEntry = agreed.get(path);
     if (entry === undefined) return false;
     if (entry.hash !== null)
-      return (isLog(path) || mayJobStillWrite) && isLargerThanAgreed(entry, agreedEntry);
+      return (
+        isLargerThanAgreed(entry, agreedEntry) && (mayJobStillWrite || growsHere(scope, jobs, path))
+      );
     // A new agreed state has taken over this very object, unread. If the file here has the same
     // size, the hash may spare sending it.
     if (entry === agreedEntry) return entry.size === fileOf(here.get(path))?.size;
@@ -105,6 +107,7 @@ async function hashOn(
   scanned: Entries,
   paths: readonly string[],
   isDependency: (path: string) => boolean,
+  mayKeepGrowing: (path: string) => boolean,
 ): Promise<HashedEndpoint> {
   const files = filesOf(scanned, paths);
   const requests = files.map(({ path, entry }) => ({
@@ -131,7 +134,7 @@ async function hashOn(
       isLargerThanAgreed(entry, agreedEntry) && !hasDependencyName(scope.ignoredRootOf(path) ?? '');
     if (mayBeAppended && answer.prefixHash === agreedEntry?.hash) grew.add(path);
 
-    const onlyGrows = grew.has(path) || (isLog(path) && agreedEntry === undefined);
+    const onlyGrows = grew.has(path) || (agreedEntry === undefined && mayKeepGrowing(path));
     if (answer.isSteady || onlyGrows) updated.set(path, { ...entry, hash: answer.hash });
     else unsteady.add(path);
   }

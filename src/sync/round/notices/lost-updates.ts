@@ -4,6 +4,8 @@
 import { nameOf } from '../../../protocol/sync/tree-path.ts';
 import { bytesOfText } from '../../../util/index.ts';
 import { isBuildState } from '../../rules/machine-code.ts';
+import { pinsProject } from '../../rules/newest-products.ts';
+import { hasScript } from '../../rules/round/early-arrivals.ts';
 import { SQLITE_HEAD, wasWritten } from '../../rules/round/job-products.ts';
 import {
   type AtomicUnits,
@@ -25,6 +27,7 @@ import { namesOfPaths } from './report.ts';
 const DATABASE_NAME = /\.(?:db|duckdb|sqlite3?)$/;
 /** Commands mostly add to such a file. While it is new on both sides, only its name tells that. */
 const RECORDS_NAME = /\.(?:csv|tsv|jsonl|ndjson)$/;
+const CACHE_FOLDER = /(?:^|\/)cache\//;
 
 /** A check is not run for its files. A build, such as `cargo run`, may be, outside of its build folder. */
 const mayBeRunFor = ({ jobs }: Situation, units: AtomicUnits, path: string): boolean =>
@@ -51,6 +54,16 @@ export function isUsersDatabase(
   const root = bytesOfText(project.root);
   if (units.get(path)?.kind === 'database') return mayHaveNewRows(root, situation.states, path);
   return DATABASE_NAME.test(path) || readHead(`${root}/${path}`).startsWith(SQLITE_HEAD);
+}
+
+/**
+ * Whether both sides have made this file anew while a script ran. Two runs may then have chosen one
+ * name, which they would not have done in one folder. Logs, caches and builds are nobody's result.
+ */
+export function isRivalResult(situation: Situation, units: AtomicUnits, path: string): boolean {
+  if (!hasScript(situation.jobs) || situation.states.agreed.has(path)) return false;
+  const isScratch = CACHE_FOLDER.test(path) || !pinsProject({ path, files: 1, bytes: 0 });
+  return !isScratch && !isOfTool(situation, path) && !units.has(path);
 }
 
 /** Notes the files of which the plan keeps the work of only one side, if a batch ran in the tree. */
@@ -81,6 +94,7 @@ export function noteLostUpdates(round: Round, situation: Situation, decided: Dec
     // A folder of scripts often has no ignore file that names `__pycache__`.
     if (isToolCache(path)) return false;
     if (isSource(states, path) || isUsersDatabase(store, situation, units, path)) return true;
+    if (isRivalResult(situation, units, path)) return true;
     const isAppended = states.agreed.has(path)
       ? states.grewThere.has(path)
       : RECORDS_NAME.test(path);

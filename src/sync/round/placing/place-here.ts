@@ -48,6 +48,7 @@ export async function placeHere(
     contentOf: (path) => fetcher.contentOf(path),
     areClocksApart: scans.skewMs !== 0,
     whyExpendable: whyExpendableInRound(store, round.syncState, decided),
+    omitsFolders: request.kind === 'outward',
     purpose: {
       tree: [request.node, request.tree],
       recordsOncePlaced: (placing) =>
@@ -102,6 +103,8 @@ interface WriteOptions {
   readonly areClocksApart: boolean;
   /** Must name a reason why each old content may be destroyed. */
   readonly whyExpendable: WhyExpendable;
+  /** Folders are not reported, since a running job has yet to fill them or to remove them again. */
+  readonly omitsFolders?: boolean;
   readonly purpose?: Purpose;
 }
 
@@ -111,7 +114,7 @@ export async function writeHere(
   report: Report,
   options: WriteOptions,
 ): Promise<Unplaced> {
-  const { areClocksApart, whyExpendable, purpose = {} } = options;
+  const { areClocksApart, whyExpendable, omitsFolders = false, purpose = {} } = options;
   const placings = placingsOf(options);
   if (placings.length === 0) return new Map();
 
@@ -128,8 +131,9 @@ export async function writeHere(
   for (const [at, { path, seen, entry }] of placings.entries()) {
     const result = results[at] ?? CHANGED_MEANWHILE;
     const isPlaced = result === true;
+    const isOmitted = omitsFolders && (entry ?? seen)?.kind === 'folder';
     if (!isPlaced) unplaced.set(path, result);
-    else if (!getsOnlyNewTime(seen, entry)) report.notePlaced(path, seen, entry);
+    else if (!isOmitted && !getsOnlyNewTime(seen, entry)) report.notePlaced(path, seen, entry);
   }
 
   conclude(placings, results);

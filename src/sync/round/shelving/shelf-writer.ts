@@ -41,8 +41,8 @@ export class ShelfWriter {
    * its duplicate, and such a loss is not reported.
    */
   readonly losses = new Map<string, EndpointName | 'first copy'>();
-  /** The sources and databases among these that have lost to other work than that of their batch. */
-  readonly lostSources = new Set<string>();
+  /** The sources, databases and new results that have lost to other work than that of their batch. */
+  readonly lostWork = new Set<string>();
   readonly reasonsWithTrackedFiles = new Set<HoldReason>();
   readonly #request: RoundRequest;
   readonly #store: ProjectStore;
@@ -226,7 +226,7 @@ export class ShelfWriter {
 
     const where = copied.length === 0 ? 'saved' : `in ${folder}`;
     this.#report.notify(
-      lost.some(({ path }) => this.lostSources.has(path)) ? 'conflict' : 'only informs',
+      lost.some(({ path }) => this.lostWork.has(path)) ? 'conflict' : 'only informs',
       `${namesOfPaths(names)} changed both here and on ${this.#request.nodeName}, ` +
         `and could not be merged: ${this.#describeWinner(lost)} stayed, the other is ${where}, ` +
         `and ${applyCommand(job, names)} takes that instead`,

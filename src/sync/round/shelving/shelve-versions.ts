@@ -30,7 +30,7 @@ import type { ShelfFile } from '../../shelf/shelf.ts';
 import type { RoundRequest } from '../../thread/origin-interface.ts';
 import { backUpHere } from '../contents/hash-and-back-up.ts';
 import type { Fetcher } from '../contents/fetcher.ts';
-import { isUsersDatabase } from '../notices/lost-updates.ts';
+import { isRivalResult, isUsersDatabase } from '../notices/lost-updates.ts';
 import type { Round } from '../running-round.ts';
 import type { SyncState } from '../state/sync-state.ts';
 import type { ShelfWriter } from './shelf-writer.ts';
@@ -332,7 +332,8 @@ function shelveLosers(
     // What an item loses to another one fails their batch: see `noteLostUpdates`.
     const mayLoseToItem = isBatch && provenanceOf(store, states, path) !== undefined;
     const isWork = isSource(states, path) || isUsersDatabase(store, situation, units, path);
-    if (side === 'there' && isWork && !mayLoseToItem) shelfWriter.lostSources.add(path);
+    if (side === 'there' && isWork && !mayLoseToItem) shelfWriter.lostWork.add(path);
+    if (!isBatch && isRivalResult(situation, units, path)) shelfWriter.lostWork.add(path);
 
     const winner = entryAfter(plan, states.here, path);
     files.push(

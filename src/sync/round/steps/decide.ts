@@ -1,6 +1,7 @@
 // The second step of a round makes the plan, and fetches all contents that it needs. No file of
 // either endpoint changes yet. The rules are in `src/sync/rules/round`; this step does their I/O.
 import type { Entries } from '../../../protocol/sync/file-entry.ts';
+import { earlyFolders, growsHere, hasScript } from '../../rules/round/early-arrivals.ts';
 import type { HeldChanges } from '../../rules/round/held-changes.ts';
 import type { PrevailingProducts } from '../../rules/round/job-products.ts';
 import { vanishedTexts } from '../../rules/round/merge-kinds.ts';
@@ -22,6 +23,7 @@ import {
 } from '../../rules/round/path-states.ts';
 import { blockedWhileOpen, notOutward, postponedPaths } from '../../rules/round/postponed.ts';
 import type { Loser, Reconciled } from '../../rules/round/reconcile.ts';
+import { AS_FOLDER } from '../../scan/scope.ts';
 import type { RoundRequest } from '../../thread/origin-interface.ts';
 import { Fetcher, type Wanted } from '../contents/fetcher.ts';
 import type { Round } from '../running-round.ts';
@@ -74,8 +76,8 @@ export async function decide(
   const draft = await draftPlan(round, situation);
   const productTimes = productTimesOf(situation);
 
-  const blocked = blockedPaths(round.request, round.syncState, states, draft, productTimes);
-  const { postponed, unsteady } = await fetchOrPostpone(round.store, states, draft, blocked);
+  const blocked = blockedPaths(round.request, round.syncState, situation, draft, productTimes);
+  const { postponed, unsteady } = await fetchOrPostpone(round.store, situation, draft, blocked);
   const { plan } = draft;
   for (const path of postponed) plan.delete(path);
   const holdReasons = new Map([...draft.holdReasons].filter(([path]) => !postponed.has(path)));
@@ -176,19 +178,25 @@ async function findOpenFiles(
 function blockedPaths(
   request: RoundRequest,
   syncState: SyncState,
-  states: Compared,
+  { states, scans, jobs }: Situation,
   draft: Draft,
   { newestUnsyncedUs }: ProductTimes,
 ): string[] {
   const isNewOrGrownThere = (path: string): boolean =>
     states.grewThere.has(path) ||
     (!states.agreed.has(path) && states.there.get(path)?.kind === 'file');
-  const inUse = blockedWhileOpen(states, draft, draft.units, draft.open, isNewOrGrownThere);
+  const hasGrown = (path: string): boolean =>
+    isNewOrGrownThere(path) && (isSource(states, path) || growsHere(states, jobs, path));
+  const inUse = blockedWhileOpen(states, draft, draft.units, draft.open, hasGrown);
   if (request.kind !== 'outward') return inUse;
 
   const isBuildingThere = newestUnsyncedUs.there > syncState.facts.lastFullScanMs * 1000;
+  const isIgnoredHere = (folder: string): boolean =>
+    scans.here.ignoredRootOf(folder, AS_FOLDER) !== null;
+  // A check or build may run again here, and must then find the project as it was.
+  const folders = hasScript(jobs) ? earlyFolders(states, draft.plan, isIgnoredHere) : [];
   return [
-    ...notOutward(states, draft, isBuildingThere, isNewOrGrownThere),
+    ...notOutward(states, draft, isBuildingThere, hasGrown, folders),
     ...possibleBases(states, draft),
     ...inUse,
   ];
@@ -210,15 +218,16 @@ function possibleBases(states: Compared, { losers }: Reconciled): string[] {
  */
 async function fetchOrPostpone(
   store: ProjectStore,
-  states: Compared,
+  situation: Situation,
   draft: Draft,
   blocked: readonly string[],
 ): Promise<{ postponed: Set<string>; unsteady: Set<string> }> {
+  const { states } = situation;
   const postponedBy = (unsteady: ReadonlySet<string>): Set<string> =>
     postponedPaths(states, draft, draft.units, [...blocked, ...unsteady], draft.open.there);
 
   const postponedAnyway = postponedBy(draft.unsteady);
-  const wanted = filesToFetch(store, states, draft).filter(
+  const wanted = filesToFetch(store, situation, draft).filter(
     ({ path }) => !postponedAnyway.has(path),
   );
   const unfetched = await draft.fetcher.fetch(wanted);
@@ -228,8 +237,8 @@ async function fetchOrPostpone(
 }
 
 /** The files there that go on the shelf, and those that come home with new content. */
-function filesToFetch(store: ProjectStore, states: Compared, draft: Draft): Wanted[] {
-  const { here, there } = states;
+function filesToFetch(store: ProjectStore, situation: Situation, draft: Draft): Wanted[] {
+  const { here, there } = situation.states;
   const { plan } = draft;
   const lostThere = draft.losersToShelve.filter(({ side }) => side === 'there');
   const toShelve = filesOf(there, [
@@ -248,7 +257,7 @@ function filesToFetch(store: ProjectStore, states: Compared, draft: Draft): Want
     if (wanted.has(path)) continue;
     if (hasSameContent(entry, here.get(path)) || comesAsHardLink(entry, plan, here)) continue;
 
-    const appends = canAppendHere(store, states, path, openThere);
+    const appends = canAppendHere(store, situation, path, openThere);
     wanted.set(path, appends ? { ...file, offset: sizeOf(here.get(path)) } : file);
   }
   return [...wanted.values()];
@@ -257,7 +266,7 @@ function filesToFetch(store: ProjectStore, states: Compared, draft: Draft): Want
 /** Whether it is enough to fetch the new end of a file, and to append that in place. */
 function canAppendHere(
   store: ProjectStore,
-  states: Compared,
+  { states, jobs }: Situation,
   path: string,
   openThere: ReadonlySet<string>,
 ): boolean {
@@ -265,8 +274,8 @@ function canAppendHere(
   if (fileHere === undefined || !states.grewThere.has(path)) return false;
   if (fileHere.hash === null || !hasSameContent(fileHere, states.agreed.get(path))) return false;
 
-  const isLogOrOpenSource = isLog(path) || (isSource(states, path) && openThere.has(path));
-  if (!isLogOrOpenSource) return false;
+  const isOpenSource = isSource(states, path) && openThere.has(path);
+  if (!isOpenSource && !growsHere(states, jobs, path)) return false;
   // The earlier content of a source must be kept, for `undo`.
   if (isSource(states, path) && !store.contents.has(fileHere.hash)) return false;
 

@@ -20,7 +20,7 @@ import {
 } from './path-states.ts';
 import type { Reconciled } from './reconcile.ts';
 
-/** Says whether the file there is new, or begins with the agreed content. */
+/** Says whether the file there may come home as it grows, and is new or has only grown. */
 type HasGrown = (path: string) => boolean;
 
 /**
@@ -128,8 +128,8 @@ function filesInUse(open: Iterable<string>, units: AtomicUnits): Set<string> {
 
 /**
  * Finds the paths that must wait since a program has them, or their database or build, in use. An
- * open file is never replaced. One that is open there comes home only if it was appended to, and is
- * a source or a log outside of units.
+ * open file is never replaced. One that is open there comes home only if it has grown, and
+ * belongs to no unit.
  */
 export function blockedWhileOpen(
   states: States,
@@ -140,8 +140,7 @@ export function blockedWhileOpen(
 ): string[] {
   const isReplaced = (side: EndpointName, path: string): boolean =>
     !isSame(plan.get(path), states[side].get(path));
-  const mayComeHomeOpen = (path: string): boolean =>
-    hasGrown(path) && roleOf(states, path) !== 'product' && !units.has(path);
+  const mayComeHomeOpen = (path: string): boolean => hasGrown(path) && !units.has(path);
   const isStuckThere = (path: string): boolean =>
     isReplaced('there', path) || (isReplaced('here', path) && !mayComeHomeOpen(path));
   return [
@@ -151,8 +150,9 @@ export function blockedWhileOpen(
 }
 
 /**
- * The paths that an outward round postpones: all but grown logs there, and what changed only here.
- * Products are sent only while nothing is being built there, unless they are names of a source.
+ * The paths that an outward round postpones: all but grown logs there, the `earlyFolders`, and what
+ * changed only here. Products are sent only while nothing is being built there, unless they are
+ * names of a source.
  * @param isBuilding products that stay there have changed since the last full round
  */
 export function notOutward(
@@ -160,6 +160,7 @@ export function notOutward(
   reconciled: Reconciled,
   isBuilding: boolean,
   hasGrown: HasGrown,
+  earlyFolders: readonly string[],
 ): string[] {
   const { plan, losers } = reconciled;
   const { agreed, here, there } = states;
@@ -169,10 +170,10 @@ export function notOutward(
 
   const paths = [...plan.keys()];
   const logs = paths.filter((path) => isChangedThere(path) && isGrownLog(path));
-  const newFolders = logs
+  const newFolders = [...logs, ...earlyFolders]
     .flatMap(foldersAbove)
     .filter((folder) => !agreed.has(folder) && !here.has(folder));
-  const comingHome = new Set([...logs, ...newFolders]);
+  const comingHome = new Set([...logs, ...earlyFolders, ...newFolders]);
 
   const maySendProducts =
     !isBuilding &&
