@@ -3,8 +3,8 @@
 import { createHash } from 'node:crypto';
 import { builtTests, needsOf, readTable } from './test-files.mjs';
 
-/** The commit of 2.0.0. */
-export const LAST_RELEASE = '1a88a3809';
+/** The commit of 2.1.0. */
+export const LAST_RELEASE = '5ef0d3097';
 
 /** The times of test/times.json are those of a slow machine on which this many files ran at once. */
 const FILES_AT_ONCE = 4;

@@ -25,8 +25,8 @@ import { SshMachine } from '../fixtures/ssh-machine.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
 import { until } from '../fixtures/until.ts';
 
-const OLD = '2.0.0';
-const OLD_PROTOCOL = 14;
+const OLD = '2.1.0';
+const OLD_PROTOCOL = 15;
 const hasRelease = hasCommit(LAST_RELEASE);
 
 const textAt = (project: string, name: string): string => readFileSync(join(project, name), 'utf8');

@@ -98,7 +98,7 @@ describe.runIf(engines !== null && hasCommit(LAST_RELEASE))('an upgrade with con
     expect((await upgraded()).upgrade).toMatchObject({
       code: 0,
       stdout: expect.stringContaining(
-        `builder went from version 2.0.0 to ${VERSION}; 2 jobs ran on`,
+        `builder went from version 2.1.0 to ${VERSION}; 2 jobs ran on`,
       ),
     });
   });
