@@ -192,8 +192,8 @@ export const attemptEntrySchema = z.discriminatedUnion('e', [
     at_ms,
   }),
   ofAttempt('detached', {}),
-  // `changes` is not used. It is written as null, since 2.0.0 needs it after a failed upgrade.
-  ofAttempt('ended', { ...attemptResultSchema.shape, changes: z.unknown(), at_ms }),
+  // `changes` is not used. It is written as null, since 2.1.0 needs it after a failed upgrade.
+  ofAttempt('ended', { ...attemptResultSchema.shape, changes: z.unknown().optional(), at_ms }),
   /** The origin has stored the end. */
   ofAttempt('acked', {}),
   /** The output was deleted. Only this entry remains of the attempt. */

@@ -30,7 +30,7 @@ const factsSchema = z.strictObject({
   repository: z.string().max(PATH_CHARS_MAX).optional(),
   /**
    * `OF_CHECKS` if only checks have left the products. Stored files may have other values. It has
-   * this name since 2.0.0, to which a failed upgrade goes back, refuses unknown keys.
+   * this name since 2.1.0, to which a failed upgrade goes back, refuses unknown keys.
    */
   place: z.unknown().optional(),
   /**

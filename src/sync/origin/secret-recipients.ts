@@ -1,5 +1,5 @@
 // A `send` holds for the nodes that the user knew of, and not for a machine that joins later. This
-// is stored beside `secrets.json`, so that the file keeps the form which people and 2.0.0 read.
+// is stored beside `secrets.json`, so that the file keeps the form which people and 2.1.0 read.
 import { z } from 'zod';
 import type { NodeId } from '../../util/index.ts';
 import { nodeIdSchema } from '../../protocol/mesh/trust.ts';

@@ -301,9 +301,10 @@ export function startedEntry(facts: Omit<AttemptFacts, 'end'>): EntryOf<'started
   };
 }
 
+/** The count of skips is left out, since 2.1.0 would refuse the entry after a failed upgrade. */
 export const endedEntry = (
   key: AttemptKey,
-  result: AttemptResult,
+  { counted_skips: _notKept, ...result }: AttemptResult,
   atMs: number,
 ): EntryOf<'ended'> => ({
   e: 'ended',

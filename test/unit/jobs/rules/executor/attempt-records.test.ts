@@ -52,6 +52,11 @@ function recordsOf(...entries: readonly AttemptEntry[]): AttemptRecords {
 const numbers = (attempts: readonly { readonly job: JobId }[]): number[] =>
   attempts.map(({ job }) => [1, 2, 3, 4, 5, 6].find((number) => jobId(number) === job) ?? 0);
 
+test('an end is journaled without its count of skips, for which 2.1.0 would refuse the entry', () => {
+  const counted = { ...result(), counted_skips: 2 };
+  expect(endedEntry({ job: jobId(1), attempt: 1 }, counted, 0)).toEqual(ended(1));
+});
+
 describe('what is kept of ended attempts', () => {
   const endedAt = (...list: readonly { bytes?: number; atMs?: number }[]): AttemptRecords =>
     recordsOf(...list.flatMap((how, index) => [started(index + 1), ended(index + 1, how)]));
