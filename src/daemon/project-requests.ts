@@ -47,7 +47,9 @@ export function projectHandlers(options: ProjectRequestsOptions) {
       is_inside: (await projectAround(options.files, cwd)) !== null,
     }),
     tree_root: (params) => findTreeRoot(options, params),
-    secrets: (params, _signal, environment) => answerSecrets(options, params, environment),
+    // A round keeps the decisions that it began with, so a copy that is sent ahead has to begin anew.
+    secrets: (params, _signal, environment) =>
+      options.projects.rounds.rightOfWay.claimFor(answerSecrets(options, params, environment)),
     variable_answers: (params, _signal, environment) =>
       answerVariables(options, params, environment),
     installed: ({ node }) => {

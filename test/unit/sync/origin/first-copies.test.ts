@@ -1,5 +1,9 @@
 import { expect, test, vi } from 'vitest';
 import {
+  projectHandlers,
+  type ProjectRequestsOptions,
+} from '../../../../src/daemon/project-requests.ts';
+import {
   REST_AFTER_COMMAND_MS,
   RESUME_MS,
 } from '../../../../src/sync/origin/start/first-copies.ts';
@@ -168,6 +172,21 @@ test('a first copy does not go on if a secret file has appeared meanwhile', asyn
   await interruptCopy(rig);
   rig.undecided = ['.env'];
   expect(await nodesSentToAfterwards(rig)).toEqual([]);
+});
+
+test('a first copy stops while the user decides about secrets, since its round has the old decisions', async () => {
+  const rig = newRig();
+  rig.silent.add('beta');
+  void rig.stayHere(1);
+  await vi.advanceTimersByTimeAsync(100);
+
+  const files = { findProject: () => Promise.withResolvers().promise };
+  const options = { files, projects: { rounds: rig.rounds } } as unknown as ProjectRequestsOptions;
+  const params = { cwd: rig.home, decision: 'skip' as const, files: ['.env'] };
+  void projectHandlers(options).secrets(params, new AbortController().signal, null);
+  await vi.advanceTimersByTimeAsync(2 * RESUME_MS);
+
+  expect(rig.copyLeases).toEqual(['asked beta', 'released beta']);
 });
 
 test('a first copy that could not go on for long is given up', async () => {

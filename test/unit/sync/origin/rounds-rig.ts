@@ -118,6 +118,7 @@ export class RoundsRig {
   readonly jobs: TreeJobs;
   readonly starts: JobStarts;
   readonly firstCopies: FirstCopies;
+  readonly rounds: RoundQueue;
   readonly registry: ProjectRegistry;
   readonly config = structuredClone(CONFIG);
   readonly ends: JobEnds;
@@ -210,6 +211,7 @@ export class RoundsRig {
       isOpen: (job) => this.open.has(job),
       isAboutToStart: (job) => this.aboutToStart.has(job),
     });
+    this.rounds = rounds;
     this.ends = new JobEnds(rounds, jobs);
     this.registry = registry;
     this.firstCopies = new FirstCopies({
