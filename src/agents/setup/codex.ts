@@ -1,4 +1,4 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempDisposableSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { execa } from 'execa';
@@ -84,27 +84,24 @@ const TURN_LINE = `${JSON.stringify({ type: 'turn_context', payload: { sandbox_p
 
 /** Calls the hook as Codex would in a session without a sandbox, and looks at its answer. */
 async function rewrites(hook: string, command: string, env: NodeJS.ProcessEnv): Promise<boolean> {
-  const cwd = mkdtempSync(join(tmpdir(), 'meshwork-hook-'));
-  try {
-    const transcript = join(cwd, 'record.jsonl');
-    writeFileSync(transcript, TURN_LINE);
-    const event = { cwd, tool_name: 'Bash', tool_input: { command }, transcript_path: transcript };
-    const options = { ...TRIAL, env, cwd, input: JSON.stringify(event) };
-    const inShell = (line: string) => execa(env['SHELL'] ?? '/bin/sh', ['-lc', line], options);
+  using folder = mkdtempDisposableSync(join(tmpdir(), 'meshwork-hook-'));
+  const cwd = folder.path;
+  const transcript = join(cwd, 'record.jsonl');
+  writeFileSync(transcript, TURN_LINE);
+  const event = { cwd, tool_name: 'Bash', tool_input: { command }, transcript_path: transcript };
+  const options = { ...TRIAL, env, cwd, input: JSON.stringify(event) };
+  const inShell = (line: string) => execa(env['SHELL'] ?? '/bin/sh', ['-lc', line], options);
 
-    if ((await inShell('command -v meshwork')).exitCode !== 0) {
-      const text = 'a login shell, in which Codex runs commands, does not find `meshwork`';
-      const remedy = 'add its folder to PATH in the profile of that shell, such as ~/.profile';
-      throw new MeshError('refused', `${text}: ${remedy}`);
-    }
-
-    const { stdout, stderr, exitCode } = await inShell(hook);
-    if (exitCode !== 0)
-      throw new Error(`it ended with ${exitCode ?? 'no exit code'}: ${stderr.trim()}`);
-    return stdout.includes('meshwork run --auto');
-  } finally {
-    rmSync(cwd, { recursive: true, force: true });
+  if ((await inShell('command -v meshwork')).exitCode !== 0) {
+    const text = 'a login shell, in which Codex runs commands, does not find `meshwork`';
+    const remedy = 'add its folder to PATH in the profile of that shell, such as ~/.profile';
+    throw new MeshError('refused', `${text}: ${remedy}`);
   }
+
+  const { stdout, stderr, exitCode } = await inShell(hook);
+  if (exitCode !== 0)
+    throw new Error(`it ended with ${exitCode ?? 'no exit code'}: ${stderr.trim()}`);
+  return stdout.includes('meshwork run --auto');
 }
 
 /** Whether a session has a sandbox unless its options say otherwise. By default it has. */

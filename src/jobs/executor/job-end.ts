@@ -1,4 +1,5 @@
 import { constants } from 'node:os';
+import { convertProcessSignalToExitCode } from 'node:util';
 import { type ErrorCode, quoteWord } from '../../util/index.ts';
 import type { AttemptPlace } from '../rules/scheduling/origin-job.ts';
 import type { JobReason } from '../../protocol/jobs/result-fields.ts';
@@ -8,8 +9,6 @@ import type { Outcome } from '../../protocol/jobs/jobs.ts';
 
 const TIMEOUT_CODE = 124;
 export const CANCELLED_CODE = 130;
-/** A shell reports a command that signal n has killed by this code plus n. */
-const SIGNAL_CODE_BASE = 128;
 
 export interface JobEnd {
   readonly reason: JobReason;
@@ -50,8 +49,8 @@ export function failedEnd(reason: JobReason, code: ErrorCode, message: string): 
   return { reason, returnCode: null, signal: null, error: { code, message } };
 }
 
-function exitCodeOfSignal(signal: string): number | null {
-  const numbers: Readonly<Record<string, number>> = constants.signals;
-  const number = numbers[signal];
-  return number === undefined ? null : SIGNAL_CODE_BASE + number;
-}
+/** A node of another system may name a signal that this one lacks. */
+const exitCodeOfSignal = (signal: string): number | null =>
+  Object.hasOwn(constants.signals, signal)
+    ? convertProcessSignalToExitCode(signal as NodeJS.Signals)
+    : null;

@@ -40,9 +40,7 @@ export class SmallFileReader {
    * first asked for.
    */
   text(path: string, bytesMax = Infinity): Promise<string | null> {
-    const text = this.#texts.get(path) ?? this.#read(path, bytesMax);
-    this.#texts.set(path, text);
-    return text;
+    return this.#texts.getOrInsertComputed(path, () => this.#read(path, bytesMax));
   }
 
   /** Whether `text` gives only the beginning of the file. */
@@ -75,9 +73,7 @@ export class SmallFileReader {
   async #stat(path: string): Promise<Stats | null> {
     const folder = dirname(path);
     const name = basename(path);
-    const pendingAbsent = this.#absentByFolder.get(folder) ?? absentNamesIn(folder);
-    this.#absentByFolder.set(folder, pendingAbsent);
-    const absent = await pendingAbsent;
+    const absent = await this.#absentByFolder.getOrInsertComputed(folder, absentNamesIn);
     if (absent === null || absent.has(name)) return null;
 
     // A dangling symlink is not cached as absent, since its target may appear without a change to

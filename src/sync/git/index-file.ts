@@ -1,5 +1,5 @@
 import { hash } from 'node:crypto';
-import { chownSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { chownSync, mkdtempDisposableSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { err, ok, type Result } from '../../util/index.ts';
@@ -204,18 +204,14 @@ async function convertAndParse(
   git: Pick<Git, 'run'>,
   format: ObjectFormat,
 ): Promise<Result<GitIndex, string>> {
-  const folder = mkdtempSync(join(tmpdir(), 'meshwork-index-'));
-  try {
-    const copy = join(folder, 'index');
-    writeFileSync(copy, source);
-    const { uid, gid } = statSync(bufferOf(gitFolder));
-    const runsGitAsOwner = process.getuid?.() === 0 && uid !== 0;
-    if (runsGitAsOwner) for (const path of [folder, copy]) chownSync(path, uid, gid);
+  using folder = mkdtempDisposableSync(join(tmpdir(), 'meshwork-index-'));
+  const copy = join(folder.path, 'index');
+  writeFileSync(copy, source);
+  const { uid, gid } = statSync(bufferOf(gitFolder));
+  const runsGitAsOwner = process.getuid?.() === 0 && uid !== 0;
+  if (runsGitAsOwner) for (const path of [folder.path, copy]) chownSync(path, uid, gid);
 
-    const written = await git.run(WRITE_PLAIN_INDEX, { GIT_INDEX_FILE: copy });
-    const converted = written.ok ? parseGitIndex(readFileSync(copy), format) : written;
-    return converted.ok ? converted : err(`its index can't be read: ${converted.error}`);
-  } finally {
-    rmSync(folder, { recursive: true, force: true });
-  }
+  const written = await git.run(WRITE_PLAIN_INDEX, { GIT_INDEX_FILE: copy });
+  const converted = written.ok ? parseGitIndex(readFileSync(copy), format) : written;
+  return converted.ok ? converted : err(`its index can't be read: ${converted.error}`);
 }
