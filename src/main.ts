@@ -19,9 +19,10 @@ function entryPointsOf(realCliPath: string): EntryPoints {
   const examine: EntryPoints['examine'] = async (home, trial) =>
     (await import('./daemon/doctor/doctor.ts')).examine(
       home,
-      async () => {
+      async (hasDaemon) => {
         const { agentFindings } = await import('./agents/setup/setup.ts');
-        return agentFindings({ env: process.env, packageFolder: dirname(dirname(cliPath)) });
+        const packageFolder = dirname(dirname(cliPath));
+        return agentFindings({ env: process.env, packageFolder }, hasDaemon);
       },
       trial,
     );

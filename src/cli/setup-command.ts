@@ -165,7 +165,8 @@ function printOutcome(context: CliContext, { agent, changes, notices, summary }:
 
 function notOnPath(agentName: string): MeshError {
   const text = `there is no \`meshwork\` on your PATH, which ${agentName} would start`;
-  const remedy = 'Install it with `npm install -g`, or add its folder to your PATH';
+  const remedy =
+    'Install it with `npm install -g --prefix ~/.local`, and add ~/.local/bin to your PATH';
   return nothingChanged('refused', text, remedy);
 }
 

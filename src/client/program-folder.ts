@@ -157,7 +157,7 @@ export function namesBesidePackage(root: string): string[] {
 function whyManaged(root: string, version: string): string | null {
   const manager = managerOf(root);
   if (manager === null) return null;
-  return `was installed by ${manager.name}, which alone may replace it. Copy the package there and run: ${manager.install(version)} && meshwork restart`;
+  return `was installed by ${manager.name}, which alone may replace it. ${manager.upgradeAdvice(version)}`;
 }
 
 /**

@@ -3,25 +3,23 @@
 
 interface PackageManager {
   readonly name: string;
-  /**
-   * The line that installs a version in place of an earlier one, from the package file in the
-   * current folder.
-   */
-  readonly install: (version: string) => string;
+  /** Tells the user of another node how this one gets to a version. */
+  readonly upgradeAdvice: (version: string) => string;
   readonly remove: string;
 }
 
 export const PNPM: PackageManager = {
   name: 'pnpm',
   // pnpm 10 would look for a relative path in its global folder.
-  install: (version) => `pnpm add -g "$PWD/meshwork-${version}.tgz"`,
+  upgradeAdvice: (version) =>
+    `Copy the package there and run: pnpm add -g "$PWD/meshwork-${version}.tgz" && meshwork restart`,
   remove: 'pnpm remove -g meshwork',
 };
 
-const VOLTA: PackageManager = {
+export const VOLTA: PackageManager = {
   name: 'Volta',
-  // `volta install` takes no file. Volta's own npm installs one for it, unless a prefix is given.
-  install: (version) => `npm install -g ./meshwork-${version}.tgz`,
+  upgradeAdvice: () =>
+    'Move it to `--prefix ~/.local` as `meshwork doctor` says there, and upgrade again',
   remove: 'volta uninstall meshwork',
 };
 

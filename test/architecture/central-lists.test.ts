@@ -26,7 +26,6 @@ const EXCEPTIONS: Readonly<Record<string, string>> = {
   'commands/rules/environment/server-tools.ts': LOADED_BY_RUNNER,
   'platform/system/macos.ts XCODE_STUBS': LOADED_BY_RUNNER,
   protocol: 'it comes before the toolchains in the order of subjects',
-  'util/package-stores.ts VOLTA': 'it says how meshwork itself is installed',
 
   'agents/claude-permissions.ts KEPT_IN_AUTO': 'it notes what Claude Code was seen to do',
   'jobs/rules/history/command-key.ts': 'its keys lie on the disks of users, so it may not change',

@@ -13,13 +13,14 @@ import {
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { copyPackage } from '../../src/client/program-folder.ts';
+import type { Check } from '../../src/protocol/doctor.ts';
 import { VERSION } from '../../src/util/index.ts';
 import { barePath } from '../fixtures/bare-machine.ts';
 import { CLI, TestMesh } from '../fixtures/nodes.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
 import { folderOfRun } from '../fixtures/run-folder.ts';
 import { mockedAccount, type ServiceAccount } from '../fixtures/service-managers.ts';
-import { writeTree } from '../fixtures/temporary-folder.ts';
+import { writeScript, writeTree } from '../fixtures/temporary-folder.ts';
 
 const FILE = `meshwork-${VERSION}.tgz`;
 const PNPM_ADD = `pnpm add -g "$PWD/${FILE}"`;
@@ -105,6 +106,26 @@ class User {
     await this.must(`cd ${mark}; ${PNPM_ADD} --offline`);
   }
 
+  /** The paths of dist/cli.js that the service, the shims, Codex and Claude Code lead to. */
+  namedPrograms(): string[] {
+    const named = (file: string, path: RegExp): string =>
+      path.exec(readFileSync(join(this.home, file), 'utf8'))?.[0] ?? '';
+    return [
+      named('.config/systemd/user/meshwork.service', /\/[^\s"]+\/cli\.js/),
+      named('.local/share/meshwork/shims/meshwork-shim', /(?<=mw_cli=')\/[^']+/),
+      join(named('.codex/hooks.json', /\/[^"']+\/codex-hook/), '../cli.js'),
+      join(realpathSync(join(this.home, '.claude/skills/meshwork')), '../../dist/cli.js'),
+    ];
+  }
+
+  /** What `doctor` says of the place where meshwork is installed. */
+  async installCheck(): Promise<Check | undefined> {
+    const { checks } = JSON.parse(await this.must('meshwork doctor --json || true')) as {
+      checks: Check[];
+    };
+    return checks.find(({ name }) => name === 'install');
+  }
+
   /**
    * Joins the mesh of desk for the time of an `upgrade` from there.
    * @returns its exit code and stdout
@@ -141,15 +162,7 @@ describe.each(['pnpm', 'pnpm-11', 'pnpm-12'])('installed by %s', (name) => {
       await user.addByPnpm(CLI, 'later');
       await user.must('pnpm store prune');
 
-      const named = (file: string, path: RegExp): string =>
-        path.exec(readFileSync(join(user.home, file), 'utf8'))?.[0] ?? '';
-      const programs = [
-        named('.config/systemd/user/meshwork.service', /\/[^\s"]+\/cli\.js/),
-        named('.local/share/meshwork/shims/meshwork-shim', /(?<=mw_cli=')\/[^']+/),
-        join(named('.codex/hooks.json', /\/[^"']+\/codex-hook/), '../cli.js'),
-        join(realpathSync(join(user.home, '.claude/skills/meshwork')), '../../dist/cli.js'),
-      ];
-      for (const program of programs)
+      for (const program of user.namedPrograms())
         expect(readFileSync(program, 'utf8'), program).toContain('// later');
     },
   );
@@ -173,14 +186,14 @@ describe.each(['pnpm', 'pnpm-11', 'pnpm-12'])('installed by %s', (name) => {
   );
 });
 
-it("in Volta's folder for packages, `upgrade` and `uninstall` name Volta's commands", async () => {
+it("in Volta's folder for packages, `upgrade` refuses, and `doctor` and `uninstall` name Volta's command", async () => {
   // No registry that the tests use has Volta, so this imitates where it puts a package.
   const image = '.volta/tools/image/packages/meshwork';
   const user = new User(await mockedAccount(), [`${image}/bin`]);
   copyBuild(CLI, join(user.home, image, 'lib/node_modules/meshwork'), 'earlier');
   mkdirSync(join(user.home, image, 'bin'));
   symlinkSync('../lib/node_modules/meshwork/dist/cli.js', join(user.home, image, 'bin/meshwork'));
-  // The line has to name the file of the version that is offered, so this node has an earlier one.
+  // Only a node with an earlier version is offered an upgrade.
   const dist = join(user.home, image, 'lib/node_modules/meshwork/dist');
   for (const file of [
     ...readdirSync(dist).filter((name) => name.endsWith('.cjs')),
@@ -197,8 +210,39 @@ it("in Volta's folder for packages, `upgrade` and `uninstall` name Volta's comma
   await user.must(UP);
   expect(await user.upgradeFromDesk()).toEqual({
     code: 1,
-    stdout: `tower was installed by Volta, which alone may replace it. Copy the package there and run: npm install -g ./${FILE} && meshwork restart\n`,
+    stdout: `tower was installed by Volta, which alone may replace it. Move it to \`--prefix ~/.local\` as \`meshwork doctor\` says there, and upgrade again\n`,
   });
+  expect((await user.installCheck())?.remedy).toMatch(/ && volta uninstall meshwork$/);
   expect(await user.must('meshwork uninstall --yes')).toMatch(/\nvolta uninstall meshwork$/);
   expect(existsSync(join(user.home, image, 'bin/meshwork'))).toBe(true);
+});
+
+it('the line that `doctor` advises moves all from a version of nvm to ~/.local, and keeps the node', async () => {
+  const version = '.nvm/versions/node/v26.0.0';
+  const user = new User(await mockedAccount(), [`${version}/bin`, '.local/bin']);
+  const npm = realpathSync(join(dirname(process.execPath), 'npm'));
+  writeScript(
+    join(user.home, version, 'bin/npm'),
+    `exec node '${npm}' --offline --no-audit --no-update-notifier "$@"`,
+  );
+  symlinkSync(process.execPath, join(user.home, version, 'bin/node'));
+  await user.must(`npm install -g --prefix ${version} '${packageOf(CLI, 'earlier')}'`);
+  await user.must(
+    `${UP}; meshwork service install; meshwork setup claude --yes; meshwork setup codex --yes`,
+  );
+  await user.must('meshwork shims bash');
+  const ownId = 'meshwork status --json | grep local_node';
+  const idBefore = await user.must(ownId);
+
+  const check = await user.installCheck();
+  expect(check?.ok).toBe(true);
+  await user.must(check?.remedy ?? 'false');
+  // A new shell runs this from its start file.
+  await user.must('meshwork shims bash');
+
+  const moved = join(user.home, '.local/lib/node_modules/meshwork/dist/cli.js');
+  expect(new Set(user.namedPrograms().map((path) => realpathSync(path)))).toEqual(new Set([moved]));
+  expect(existsSync(join(user.home, version, 'lib/node_modules/meshwork'))).toBe(false);
+  expect(await user.must(ownId)).toBe(idBefore);
+  expect(await user.installCheck()).toBeUndefined();
 });

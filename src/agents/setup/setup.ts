@@ -1,13 +1,14 @@
 import { readlinkSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { findExecutable } from '../../platform/machine/path-scan.ts';
-import { MeshError, messageOf } from '../../util/index.ts';
+import { cliCommand, MeshError, messageOf } from '../../util/index.ts';
 import { ifThere } from '../../platform/files/if-there.ts';
 import type { Check } from '../../client/types.ts';
 import { claudeClient } from './claude.ts';
 import type { AgentClient, Change, Sandbox } from './agent-interface.ts';
 import { codexClient } from './codex.ts';
 import { realFolder } from '../agent-files.ts';
+import { installFinding } from './install-finding.ts';
 import { shimsFinding } from './shims-finding.ts';
 
 export { missingClaudeNotice } from './claude.ts';
@@ -122,14 +123,21 @@ export function describeSandbox({ exempt }: Sandbox): string {
 }
 
 /**
- * For `doctor`: whether the hook of each agent that is set up still works, and whether this shell
- * has the shims.
+ * For `doctor`: whether the hook of each agent that is set up still works, whether this shell has
+ * the shims, and whether the package that they lead to lies in a good place.
  */
-export async function agentFindings(options: SetupOptions): Promise<Omit<Check, 'node'>[]> {
+export async function agentFindings(
+  options: SetupOptions,
+  hasDaemon: boolean,
+): Promise<Omit<Check, 'node'>[]> {
   const { clients } = await agentClients(options);
   const setUp = Object.entries(clients).filter(([, client]) => client.isSetUp());
   const findings = await Promise.all(setUp.map(([word, client]) => agentFinding(word, client)));
-  return [...findings, shimsFinding(options.env)];
+  const install = installFinding(options.packageFolder, [
+    cliCommand(hasDaemon ? 'restart' : 'up'),
+    ...setUp.map(([word]) => `meshwork setup ${word} --yes`),
+  ]);
+  return [...findings, shimsFinding(options.env), install].filter((one) => one !== null);
 }
 
 /** @param word how `meshwork setup` names the agent */

@@ -47,7 +47,7 @@ import { reportAfterDials } from '../../client/link-reports.ts';
  */
 export async function examine(
   home: Home,
-  checkAgents: () => Promise<readonly Finding[]>,
+  checkAgents: (hasDaemon: boolean) => Promise<readonly Finding[]>,
   trial: AbortSignal | null,
 ): Promise<readonly Check[]> {
   const daemon = await checkDaemon(home).catch((error: unknown): DaemonReport => ({
@@ -82,7 +82,7 @@ async function machineFindings(
   home: Home,
   config: Config,
   { api, report }: DaemonReport,
-  checkAgents: () => Promise<readonly Finding[]>,
+  checkAgents: (hasDaemon: boolean) => Promise<readonly Finding[]>,
 ): Promise<Finding[]> {
   const steps: readonly [name: string, run: () => Findings][] = [
     ['disk', () => diskFindings(home)],
@@ -104,7 +104,7 @@ async function machineFindings(
     ['variables', () => api && report && variablesFinding(api)],
     ['own scripts', () => unprovenScriptsFinding(config)],
     ['Claude Code', () => claudeFinding(process.env['HOME'] ?? '', process.env['PATH'] ?? '')],
-    ['agents', checkAgents],
+    ['agents', () => checkAgents(api !== null)],
   ];
   const found = await Promise.all(steps.map(([name, run]) => findingsOrFault(name, run)));
   return found.flat();
