@@ -23,8 +23,10 @@ export interface Row {
   readonly nodeName: string;
   readonly project: string;
   readonly result: Result;
-  /** A text for display: how the job ended, or what it waits for. */
+  /** Its state or how it ended, in the words of `meshwork jobs`. */
   readonly text: string;
+  /** What an unfinished job does, or waits for. */
+  readonly detail?: string;
   readonly submittedMs: number;
   /** When the command itself began; null if it has not. */
   readonly startMs: number | null;
@@ -86,6 +88,8 @@ export interface MeshUpdate {
   readonly notices: readonly string[];
   /** Why the daemon does not answer; null if it does. */
   readonly fault: string | null;
+  /** When the daemon last answered. It is the page's present, so timers stop without the daemon. */
+  readonly nowMs: number;
 }
 
 export interface Output {

@@ -92,6 +92,7 @@ export class Feed {
   readonly #rows = new Map<string, StoredRow>();
   readonly #nodes = new Map<string, NodeState>();
   #status: StatusReport | null = null;
+  #statusMs = 0;
   /**
    * Counts changes. It begins above those of an earlier `meshwork ui` on this port, whose pages may
    * still be open.
@@ -118,6 +119,7 @@ export class Feed {
       rows: reported.flatMap(([, { row }]) => row ?? []),
       gone: reported.flatMap(([id, { row }]) => (row === null ? id : [])),
       samples: this.#samplesSince(sinceVersion),
+      nowMs: this.#statusMs,
       ...escapeDeep({ ...this.#stateOfMesh(), fault }),
     };
   }
@@ -185,6 +187,7 @@ export class Feed {
       for (const watched of this.#nodes.values()) watched.mustRepeatEnds = true;
     }
     this.#status = status;
+    this.#statusMs = Date.now();
 
     const members = new Set(status.nodes.map(({ id }) => id));
     for (const id of this.#nodes.keys()) if (!members.has(id)) this.#nodes.delete(id);

@@ -4,6 +4,7 @@ import type { JobRecord } from '../client/types.ts';
 import type { Result, Row } from './api-types.ts';
 import { listedCommand, readPartTitle, WHOLE_RUN } from '../jobs/rules/part-title.ts';
 import { hasChangesToApply, hasSucceeded } from '../jobs/rules/run-object.ts';
+import { stateText } from '../jobs/rules/state-text.ts';
 
 const TEXT_CHARS_MAX = 300;
 
@@ -59,19 +60,12 @@ function resultOf(record: JobRecord): Result {
   return isCancelled ? 'cancelled' : 'failed';
 }
 
-function textOf({ reason, return_code: code, signal, error, detail, state }: JobRecord): string {
-  if (reason === 'exited') return error === null ? `exit ${code}` : `exit ${code}, but incomplete`;
-  if (reason === 'signaled') return `ended by ${signal ?? 'a signal'}`;
-  if (reason === 'timeout') return 'timed out';
-  return reason ?? (detail === '' ? state : detail);
-}
-
 /**
  * Makes the page's row for a job.
  * @param nowMs the time on the clock of the node that reported the record
  */
 export function rowOf(record: JobRecord, nowMs: number): Row {
-  const { queue_position: position, locks } = record;
+  const { queue_position: position, locks, state, detail } = record;
   const result = resultOf(record);
 
   return {
@@ -85,7 +79,8 @@ export function rowOf(record: JobRecord, nowMs: number): Row {
     nodeName: brief(record.executed_on ?? ''),
     project: brief(record.project ?? record.cwd ?? ''),
     result,
-    text: brief(textOf(record)),
+    text: brief(stateText(record)),
+    ...(state !== 'finished' && detail !== '' && { detail: brief(detail) }),
     ...timesOf(record, result, nowMs),
     ...(result === 'failed' && failureOf(record)),
     ...(record.slotless === true && { slotless: true }),
@@ -96,7 +91,7 @@ export function rowOf(record: JobRecord, nowMs: number): Row {
 }
 
 /** Ends the row of an unfinished job of which nothing was heard after `heardMs`. */
-export function asUnknown({ queue: _queue, ...row }: Row, heardMs: number): Row {
+export function asUnknown({ queue: _queue, detail: _detail, ...row }: Row, heardMs: number): Row {
   const endMs = Math.max(heardMs, row.startMs ?? row.submittedMs);
   return { ...row, result: 'unknown', text: 'unknown', endMs };
 }

@@ -155,7 +155,7 @@ describe('a command that is typed at a terminal', () => {
         jobs: { state: string; detail: string }[];
       };
       return jobs.some(
-        ({ state, detail }) => state === 'running' && !detail.includes('waits for its client'),
+        ({ state, detail }) => state === 'running' && !detail.includes('waits for its caller'),
       );
     });
     running.child.stdin?.write('hello\r');

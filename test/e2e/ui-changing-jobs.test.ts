@@ -270,6 +270,53 @@ describe.skipIf(lacks('chromium'))('the page', () => {
     await reads(await open(job)).toMatch(/submitted at tower, which is unreachable.* succeeded/);
   });
 
+  it('the page says where the output of an ended job is while its node is away', async () => {
+    const job = await begin(desk, 'tower', 'echo kept there');
+    await reads(rowOf(job)).toContain('exit 0');
+    await tower.down();
+
+    const output = (await open(job)).getByLabel('Output');
+    try {
+      await reads(output).toBe('Its output is on tower, which is away.');
+    } finally {
+      await restartTower();
+    }
+
+    await reads(output).toContain('kept there');
+  });
+
+  it('the page has the words of `jobs` for a job that `down` has ended', async () => {
+    const job = await begin(desk, 'tower', 'sleep 614');
+    await reads(rowOf(job)).toContain('running');
+    onTestFinished(restartTower);
+
+    await tower.down();
+
+    await reads(rowOf(job)).toContain('node went down');
+  });
+
+  it('the page stops its timers and its time line while it has lost its daemon', async () => {
+    const job = await begin(tower, 'tower', 'sleep 615');
+    const dialog = await open(job);
+    await reads(dialog.locator('.verdict')).toContain('running');
+    const times = async () => ({
+      texts: await page.locator('.verdict, .took, .card .job-link').allInnerTexts(),
+      timeLine: await region('Time line').innerHTML(),
+    });
+    onTestFinished(async () => {
+      await desk.up();
+      await mesh.linked();
+    });
+
+    await desk.crash();
+    await reads(dialog).toContain('The daemon does not answer');
+    const before = await times();
+    // So many polls take longer than a second, which is the step of a timer.
+    for (let polls = 0; polls < 5; polls++) await page.waitForResponse('**/api/changes');
+
+    expect(await times()).toEqual(before);
+  });
+
   it('the page names the node whose daemon went down during its own job', async () => {
     const job = await begin(tower, 'tower', 'sleep 612');
     await reads(rowOf(job)).toContain('running');

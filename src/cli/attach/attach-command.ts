@@ -6,7 +6,8 @@ import { waitCommand } from '../jobs/job-commands.ts';
 import { printError } from '../output/print.ts';
 import { reportDetached } from '../run/run-report.ts';
 import { outputExitCode } from '../run/own-failures.ts';
-import { notYetText, stateText } from '../jobs/jobs-view.ts';
+import { stateText } from '../../jobs/rules/state-text.ts';
+import { notYetText } from '../jobs/jobs-view.ts';
 import { LEAVE_KEYS } from './leave-keys.ts';
 import { followJob } from './follow-job.ts';
 

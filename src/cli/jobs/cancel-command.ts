@@ -1,11 +1,11 @@
 import type { ApiClient, JobRecord, StatusReport } from '../../client/types.ts';
 import { runObjectOf, shownRun } from '../../jobs/rules/run-object.ts';
+import { stateText } from '../../jobs/rules/state-text.ts';
 import { err, errorCodeOf, escapeControls, messageOf, ok, type Result } from '../../util/index.ts';
 import { type CliContext, givenJobId, withApi } from '../command-context.ts';
 import { printError, printJson, printLine } from '../output/print.ts';
 import { exitCodeOf } from '../run/exit-code.ts';
 import { reportFailure } from '../run/own-failures.ts';
-import { stateText } from './jobs-view.ts';
 
 const ON_ONE_LINE = 0;
 

@@ -9,10 +9,10 @@ import {
 import { hasSucceeded } from '../../jobs/rules/run-object.ts';
 import type { JobRecord, JobsReport, ListedJob } from '../../client/types.ts';
 import { listedCommand } from '../../jobs/rules/part-title.ts';
+import { stateText } from '../../jobs/rules/state-text.ts';
 import {
   lastRemedyOf,
   awayText,
-  endedByShutdown,
   hasPendingChanges,
   lateText,
 } from '../../jobs/rules/node-away-text.ts';
@@ -203,32 +203,8 @@ function colourOf(job: JobRecord): Colour {
   return hasSucceeded(job) || job.reason === 'cancelled' ? 'dim' : 'red';
 }
 
-/**
- * The state of a job or how it ended, such as `running`, `queued #3`, `exit 0`, `SIGKILL` or
- * `timeout`.
- */
-export function stateText(record: JobRecord): string {
-  if (record.away !== undefined)
-    return record.away.restarting === true ? 'node restarts' : 'unreachable';
-  if (record.stopped === true) return 'stopped';
-  if (record.cluster_wait !== undefined) return escapeControls(record.cluster_wait);
-  if (record.state !== 'finished')
-    return record.queue_position === null ? record.state : `queued #${record.queue_position}`;
-
-  const isLate = record.late && record.reason !== null;
-  return isLate ? `${endText(record)} (late)` : endText(record);
-}
-
 /** The state of a job that has not begun, and why. The reason has its own position in the queue. */
 export function notYetText(record: JobRecord): string {
   if (record.detail === '') return stateText(record);
   return `${stateText({ ...record, queue_position: null })} (${record.detail})`;
-}
-
-function endText(record: JobRecord): string {
-  if (record.check_code !== undefined && hasSucceeded(record)) return 'exit 0 (check failed)';
-  if (record.reason === 'exited') return `exit ${record.return_code ?? '?'}`;
-  if (record.reason === 'signaled') return record.signal ?? 'signal';
-  if (record.reason === 'lost' && endedByShutdown(record)) return 'node went down';
-  return record.reason ?? 'finished';
 }

@@ -92,7 +92,7 @@ export class OriginRestore {
 
     const { spec, notices } = entry;
     const facts = { ...factsOfJob(this.#shared, entry, spec), notices, received: null };
-    const detail = 'waits for its client: the daemon of this node started again';
+    const detail = 'waits for its caller to reconnect, since the daemon has restarted';
     const atMs = nowMs();
     const record = liveRecordOf(statusFromJournal(entry, detail, atMs), facts, atMs);
     return withEarlierRunTime(record, entry);

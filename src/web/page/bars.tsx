@@ -26,11 +26,11 @@ interface JobBarProps extends Place {
 
 /** Draws the bar of one job. A failed job's bar is always wide enough for its sign. */
 function JobBar({ row, view, left, top, width }: JobBarProps): JSX.Element {
-  const { result, text } = row;
+  const { result, text, detail } = row;
   const command = shortened(labelOf(row), COMMAND_CHARS_MAX);
   const isMark = result === 'failed' && width < LABEL_PX_MIN;
   const shownWidth = isMark ? Math.max(MARK_PX, width) : width;
-  const description = `${command}: ${text}, ${tookText(row, view.nowMs)}`;
+  const description = `${command}: ${detail ?? text}, ${tookText(row, view.nowMs)}`;
   const style = inPixels({
     top,
     left: Math.min(left, view.widthPx - shownWidth),

@@ -100,7 +100,7 @@ function JobRow({ row, nowMs, onToggle }: JobRowProps): JSX.Element {
         {labelOf(row)}
       </code>
       <span class="end">
-        {row.endMs === null ? row.result : row.text}
+        {row.text}
         {row.needsLook === true && ', changes wait'}
       </span>
       <span class="where">{row.nodeName}</span>

@@ -86,17 +86,20 @@ function Notices({ record, diff, isOwn }: NoticesProps): JSX.Element {
   );
 }
 
-const Verdict = ({ row }: { readonly row: Row }): JSX.Element => (
-  <p class={`verdict ${row.result}`}>
-    <b>{row.result === 'ok' ? 'succeeded' : row.result}</b>
-    {row.text !== row.result && (
-      <>
-        : <Message text={row.text} />
-      </>
-    )}{' '}
-    <span class="dim">{row.startMs !== null && `· ${tookText(row, Date.now())}`}</span>
-  </p>
-);
+function Verdict({ row, nowMs }: { readonly row: Row; readonly nowMs: number }): JSX.Element {
+  const text = row.detail ?? row.text;
+  return (
+    <p class={`verdict ${row.result}`}>
+      <b>{row.result === 'ok' ? 'succeeded' : row.result}</b>
+      {text !== row.result && (
+        <>
+          : <Message text={text} />
+        </>
+      )}{' '}
+      <span class="dim">{row.startMs !== null && `· ${tookText(row, nowMs)}`}</span>
+    </p>
+  );
+}
 
 interface JobProps {
   readonly id: string;
@@ -149,7 +152,7 @@ export function Job({ id, mesh, pageFault }: JobProps): JSX.Element {
           <button onClick={close}>Close</button>
         </header>
         <Alert fault={pageFault ?? fault} />
-        {row !== undefined && <Verdict row={row} />}
+        {row !== undefined && <Verdict row={row} nowMs={mesh.nowMs} />}
         {info !== null && record !== undefined && (
           <>
             <Notices record={record} diff={diff} isOwn={isOwn} />
@@ -161,6 +164,7 @@ export function Job({ id, mesh, pageFault }: JobProps): JSX.Element {
                 // More output may follow once an unknown outcome is known.
                 key={`${record.attempt} ${record.reason === 'unknown'}`}
                 job={record.job}
+                node={mesh.machines.find((one) => one.id === record.executed_on_id)}
                 isFaultShown={recordFault !== null}
               />
             )}

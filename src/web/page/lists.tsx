@@ -81,7 +81,7 @@ interface WaitingJobProps {
 const WaitingJob = ({ row, blockers, nowMs }: WaitingJobProps): JSX.Element => (
   <div class="waiter">
     <JobLink row={row} note={`has waited ${tookText(row, nowMs)}`} />
-    <Paragraph kind="dim" text={row.text} />
+    <Paragraph kind="dim" text={row.detail ?? row.text} />
     {blockers.length > 0 && (
       <p class="behind">
         <span class="dim">behind</span>

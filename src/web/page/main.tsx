@@ -46,7 +46,7 @@ function useMesh(): { readonly mesh: Mesh; readonly fault: string | null } {
     const timer = setTimeout(setSilent, SILENCE_MS_MAX, true);
     try {
       const changes = await callApi('changes', { version: latest.current.version });
-      latest.current = withChanges(latest.current, changes, Date.now());
+      latest.current = withChanges(latest.current, changes);
       setMesh(latest.current);
       return changes.hasMore ? 0 : POLL_MS;
     } finally {

@@ -11,7 +11,6 @@ const ROWS_MAX = 20_000;
 export interface Mesh extends Omit<MeshUpdate, 'rows' | 'gone' | 'hasMore' | 'isNew'> {
   /** Unfinished jobs first, then the newest. It is the same list for as long as no job changes. */
   readonly rows: readonly Row[];
-  readonly nowMs: number;
 }
 
 export const NO_MESH: Mesh = {
@@ -37,11 +36,10 @@ const inListOrder = (a: Row, b: Row): number => rankOf(a) - rankOf(b) || (a.id <
 export function withChanges(
   mesh: Mesh,
   { rows: changed, gone, isNew, ...reported }: MeshUpdate,
-  nowMs: number,
 ): Mesh {
   const before = isNew ? NO_MESH : mesh;
   const rows = withChangedRows(before.rows, changed, gone);
-  return { ...reported, rows, samples: { ...before.samples, ...reported.samples }, nowMs };
+  return { ...reported, rows, samples: { ...before.samples, ...reported.samples } };
 }
 
 function withChangedRows(
@@ -66,9 +64,8 @@ const ID_CHARS_MIN = 6;
  * nor its project's path, so only words that look like these are compared with them.
  */
 export function matches(row: Row, words: readonly string[]): boolean {
-  const { id, command, project, nodeName, result, endMs, text } = row;
-  const end = endMs === null ? '' : text;
-  const shown = `${command} ${nameOfFolder(project)} ${nodeName} ${result} ${end}`.toLowerCase();
+  const { id, command, project, nodeName, result, text } = row;
+  const shown = `${command} ${nameOfFolder(project)} ${nodeName} ${result} ${text}`.toLowerCase();
   return words.every(
     (word) =>
       shown.includes(word) ||

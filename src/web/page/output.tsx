@@ -1,6 +1,7 @@
 // The output of one job in its dialog, with its colours.
 import type { JSX } from 'preact';
 import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
+import type { Machine } from '../api-types.ts';
 import { Paragraph } from './elements.tsx';
 import { callApi, POLL_MS, usePolling } from './server.tsx';
 import { piecesOf } from './terminal-text.ts';
@@ -43,11 +44,13 @@ function useOutput(job: string) {
 
 interface OutputProps {
   readonly job: string;
+  /** The node that keeps the output, if it is a member of the mesh. */
+  readonly node: Machine | undefined;
   /** The dialog already says why nothing of the job can be read. */
   readonly isFaultShown: boolean;
 }
 
-export function Output({ job, isFaultShown }: OutputProps): JSX.Element {
+export function Output({ job, node, isFaultShown }: OutputProps): JSX.Element {
   const { text, isCut, hasEnded, fault } = useOutput(job);
   const pieces = useMemo(
     () => piecesOf(text).map((piece) => <span style={piece.style}>{piece.text}</span>),
@@ -62,6 +65,13 @@ export function Output({ job, isFaultShown }: OutputProps): JSX.Element {
   const onScroll = ({ currentTarget: pre }: { readonly currentTarget: HTMLElement }): void =>
     void (follows.current = pre.scrollHeight - pre.scrollTop - pre.clientHeight < FOLLOWS_PX);
 
+  const isOnAbsentNode = text === '' && !hasEnded && node?.reachable === false;
+  const whyEmpty = (): string => {
+    if (isOnAbsentNode) return `Its output is on ${node.name}, which is away.`;
+    if (hasEnded) return 'It has printed nothing.';
+    return fault === null ? 'Nothing so far.' : "Its output can't be read.";
+  };
+
   return (
     <>
       {isCut && (
@@ -70,9 +80,11 @@ export function Output({ job, isFaultShown }: OutputProps): JSX.Element {
         </p>
       )}
       <pre class="output" ref={box} tabIndex={0} aria-label="Output" onScroll={onScroll}>
-        {text === '' ? <i>{hasEnded ? 'It has printed nothing.' : 'Nothing so far.'}</i> : pieces}
+        {text === '' ? <i>{whyEmpty()}</i> : pieces}
       </pre>
-      {fault !== null && !isFaultShown && <Paragraph kind="fault" text={fault} />}
+      {fault !== null && !isFaultShown && !isOnAbsentNode && (
+        <Paragraph kind="fault" text={fault} />
+      )}
     </>
   );
 }

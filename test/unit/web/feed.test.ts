@@ -52,7 +52,7 @@ function watching(jobs: Record<string, JobRecord[]>) {
     const asked = feed.changes(mesh.version);
     await vi.advanceTimersByTimeAsync(400);
     const changes = await asked;
-    mesh = withChanges(mesh, changes, Date.now());
+    mesh = withChanges(mesh, changes);
     return { changed: changes.rows.length, rows: mesh.rows, notices: mesh.notices };
   };
   return { poll, away, hanging, failing, restart: () => void (feed = newFeed()) };

@@ -15,7 +15,7 @@ function rowsOf(...jobs: Partial<JobRecord>[]): readonly Row[] {
   const rows = jobs.map((facts, at) =>
     rowOf(jobRecord({ ...ended, job: `job${at}` as JobId, finished_ms: at + 1, ...facts }), 0),
   );
-  return withChanges(NO_MESH, { ...NO_MESH, rows, gone: [], hasMore: false, isNew: true }, 0).rows;
+  return withChanges(NO_MESH, { ...NO_MESH, rows, gone: [], hasMore: false, isNew: true }).rows;
 }
 
 const inBanner = (...jobs: Partial<JobRecord>[]): string[] =>

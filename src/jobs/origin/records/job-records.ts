@@ -78,7 +78,7 @@ export function recordOf(result: JobResult, context: RecordContext): JobRecord {
 export function liveRecordOf(status: JobStatus | null, facts: JobFacts, nowMs: number): JobRecord {
   const submitted = withNotices(recordOfSubmission(facts), facts.notices);
   if (status === null)
-    return { ...submitted, state: 'preparing', detail: 'reads what placement needs to know' };
+    return { ...submitted, state: 'preparing', detail: 'finds out where it can run' };
 
   const { place, isSent } = status;
   const sentAttempts = isSent ? status.attempt : status.attempt - 1;

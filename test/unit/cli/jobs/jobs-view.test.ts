@@ -7,7 +7,8 @@ import { summaryOf } from '../../../../src/cli/run/run-report.ts';
 import type { JobRecord } from '../../../../src/client/types.ts';
 import { runObject } from '../../../fixtures/fake-batch-api.ts';
 import { jobRecord } from '../../../fixtures/job-record.ts';
-import { idCharsOf, jobsView, notYetText, stateText } from '../../../../src/cli/jobs/jobs-view.ts';
+import { idCharsOf, jobsView, notYetText } from '../../../../src/cli/jobs/jobs-view.ts';
+import { rowOf } from '../../../../src/web/job-row.ts';
 
 const NOW_MS = 1_800_000_000_000;
 
@@ -64,8 +65,13 @@ describe('a job in a word or two', () => {
     { facts: lost(originDownText('desk'), 'node_down'), words: 'node went down' },
     { facts: lost(executorDownText('laptop'), 'node_down'), words: 'node went down' },
     { facts: lost('its client did not come back'), words: 'lost' },
-  ])('the state of a job is said as $words', ({ facts, words }) => {
-    expect(stateText(record(facts))).toBe(words);
+    {
+      facts: ended({ error: { code: 'incomplete', message: 'its changes wait on laptop' } }),
+      words: 'exit 0, but incomplete',
+    },
+  ])('`jobs` and the page say the state of a job as $words', ({ facts, words }) => {
+    expect(tableOf({ jobs: [record(facts)], more: 0, notices: [] })).toContain(`  ${words}  `);
+    expect(rowOf(record(facts), NOW_MS).text).toBe(words);
   });
 });
 

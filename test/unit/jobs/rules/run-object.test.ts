@@ -312,6 +312,11 @@ test('an unfinished job says what to call, in place of an outcome', () => {
   ).toBeDefined();
 });
 
+test('a job that has just been submitted says in plain words what happens', () => {
+  const { detail } = liveRecordOf(null, { ...CONTEXT, received: null }, 0);
+  expect(detail).toBe('finds out where it can run');
+});
+
 describe('a job whose files are on their way', () => {
   const view: JobStatus = {
     state: 'syncing',
