@@ -56,7 +56,7 @@ export {
 export { callsOf } from './tools/followed-calls.ts';
 export { buildsGoByOs, buildsSeveralGoPackages } from './tools/go-packages.ts';
 export { coverageAmong, type StateUse, type StateUser, stateUsesOf } from './tools/left-state.ts';
-export { type CargoTest, cargoTestsAmong } from './tools/cargo-tests.ts';
+export { type BuildingTest, buildingTestsAmong } from './tools/building-tests.ts';
 export { programMakingOf, programUseOf, runsCtestWithoutBuilding } from './tools/program-use.ts';
 export { lookupIn } from './rules/shell/script-texts.ts';
 export { readPins, readScripts } from './tools/project-files.ts';

@@ -1,4 +1,5 @@
 // Rust, with Cargo and rustup.
+import { programsOfTests } from './cargo/programs-of-tests.ts';
 import { afterSubcommand, anyOption, INSTALL, of } from './forms/commands.ts';
 import { LIKE_GCC, LIKE_GO } from './forms/path-roles.ts';
 import type { PackageManifests } from './forms/server-clients.ts';
@@ -78,7 +79,7 @@ const CARGO_COMPILERS = eachVariable('CC CXX', {
 const CRATE = /^(?:\[[\w-]*dependencies\.)?([\w-]+)(?:[\].]|[ \t]*=[ \t]*["{])/gm;
 const DRIVER_FEATURES = /^(?:sqlx|diesel)\b[^[}]*\[([^[\]]*)/gm;
 
-export const CARGO_MANIFESTS: PackageManifests = {
+const CARGO_MANIFESTS: PackageManifests = {
   manifests: /^Cargo\.toml$/,
   dependenciesIn: (text) => valuesIn([CRATE, DRIVER_FEATURES], text),
   members: [TOML_MEMBERS],
@@ -105,6 +106,17 @@ export const cargo: Toolchain = {
           --(?:bin|test|example|bench|package)=.+, -p .+, --workspace, --all`),
         flags: anyOption('-r, --release, --(?:all|no-default)-features, --(?:include-)?ignored'),
         operands: 'names',
+      },
+      programsOfTests,
+      copiedBuild: {
+        folder: 'target',
+        lockfile: 'Cargo.lock',
+        programsBeside: '.cargo-lock',
+        subfolders: ['examples'],
+      },
+      buildScript: {
+        name: 'build.rs',
+        beside: { ...CARGO_MANIFESTS, members: [TOML_MEMBERS, TOML_PATH] },
       },
     },
     rustc: {
@@ -173,6 +185,16 @@ export const cargo: Toolchain = {
       rustc: 'compiler',
     },
     buildState: '.rustc_info.json',
+    // Its crates fit only those that they were compiled with.
+    ownFiles: [
+      { mark: '.fingerprint', paths: /^\/(?:(?:\.fingerprint|build|incremental)\/|deps\/.*\.)/ },
+    ],
+    ownPrograms: [/\/(?:deps|examples)\/[^/]+-[\da-f]{16}$/],
+    // It notes where the sources of fetched packages lie, and compiles them again if that changes
+    // (github.com/rust-lang/cargo/blob/00b9882b9c/src/cargo/core/compiler/fingerprint/mod.rs).
+    recordedHomes: [
+      { key: 'cargo', title: "Cargo's packages", lockfile: 'Cargo.lock', holding: /^source = /m },
+    ],
   },
   dependencies: [
     {

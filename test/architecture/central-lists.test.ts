@@ -147,3 +147,25 @@ it.each([
   const found = entriesIn('a.ts', `const LIST = ${value};\n`, filesOfTools({ dart }));
   expect(found).toEqual(['a.ts LIST dart']);
 });
+
+/** The examples in the help of commands show real lines. */
+const WITH_EXAMPLES = 'cli/quick-commands.ts';
+const SHELL_COMMENT = /^\s*#.*$/gm;
+
+it('the code of sync and cli asks the toolchains, and does not name Cargo', () => {
+  const codeOf = (path: string): string =>
+    readFileSync(join(ROOT, path), 'utf8').replace(
+      path.endsWith('.sh') ? SHELL_COMMENT : COMMENT,
+      '',
+    );
+  const naming = readdirSync(ROOT, { recursive: true, encoding: 'utf8' })
+    .filter((path) => /^(?:sync|cli)\/.*\.(?:ts|sh)$/.test(path))
+    .flatMap((path) =>
+      codeOf(path)
+        .split('\n')
+        .map((line) => ({ path, line })),
+    )
+    .filter(({ line }) => /cargo|crate|rustc/i.test(line))
+    .filter(({ path, line }) => path !== WITH_EXAMPLES || !/['"]meshwork /.test(line));
+  expect(naming, 'Move this to src/toolchains, behind a field of `Toolchain`').toEqual([]);
+});

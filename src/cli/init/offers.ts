@@ -1,6 +1,7 @@
 import type { Comparison } from '../../client/compare/comparison.ts';
 import { platformOf, platformsOfMesh } from '../../client/other-platforms.ts';
 import {
+  BUILD_LINES,
   describeChange,
   exclusionOf,
   type SettingChange,
@@ -18,8 +19,7 @@ import { describeTrial, hasGainedBefore, paysToSplit, suitesWorthTrial } from '.
 
 const EFFECT_OF_SPLIT =
   'shares the suites that gain among the nodes, and any suite or parallel build of over 30 s. That takes their slots, and tests that depend on each other may then fail';
-const EFFECT_OF_EXCLUSION =
-  'lets it be offloaded. The tests then no longer update your own build, so run `cargo build` before you start that';
+const EFFECT_OF_EXCLUSION = `lets it be offloaded. The tests then no longer update your own build, so run ${BUILD_LINES} before you start that`;
 
 /** The nodes that `os = "any"` would add. Empty if nobody can be asked, or the project has chosen. */
 export async function nodesOfOtherPlatforms({ api, root, mode }: Session): Promise<NodeReport[]> {

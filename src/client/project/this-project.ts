@@ -13,6 +13,7 @@ import {
   SETTINGS_REMEDY,
 } from '../../sync/origin/project-settings.ts';
 import { findProject, homeFolders } from '../../sync/scan/project-root.ts';
+import { PROGRAMS_OF_TESTS } from '../../toolchains/tables/builds.ts';
 import { MeshError, nothingChanged } from '../../util/index.ts';
 import type { Home } from '../daemon-control.ts';
 
@@ -69,6 +70,11 @@ export async function exclusionOf(
   const exclude = [...new Set([...(await settingsOf(root)).ship.exclude, ...paths])];
   return exclude.length > SYNC_GLOBS_MAX ? null : { path: ['ship', 'exclude'], value: exclude };
 }
+
+/** The lines that build the programs which tests also build, as a sentence quotes them. */
+export const BUILD_LINES = [...PROGRAMS_OF_TESTS.values()]
+  .map(({ builtBy }) => `\`${builtBy}\``)
+  .join(' or ');
 
 export const describeChange = ({ path: [section, key], value }: SettingChange): string =>
   `[${section}] ${key} = ${tomlValue(value)} in ${PROJECT_SETTINGS_NAME}`;

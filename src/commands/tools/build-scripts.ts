@@ -1,20 +1,19 @@
-// A crate's `build.rs` may run the bundler of a front end, and embed what that makes.
+// A package's build script may run the bundler of a front end, and embed what that makes.
 import { resolve } from 'node:path';
-import { CARGO_MANIFESTS } from '../../toolchains/cargo.ts';
-import { TOML_MEMBERS, TOML_PATH } from '../../toolchains/forms/tool-reads.ts';
+import { fromPrograms } from '../../toolchains/tables/collect.ts';
 import { manifestsOfCall } from '../database-clients.ts';
 import type { Caller } from './tool-calls.ts';
 
-const WITH_PATH_DEPENDENCIES = { ...CARGO_MANIFESTS, members: [TOML_MEMBERS, TOML_PATH] };
+const BUILD_SCRIPTS = new Map(Object.entries(fromPrograms(({ buildScript }) => buildScript)));
 
-/** The text of each `build.rs` that the command may run. The member of `-p` may need any other. */
+/** The text of each build script that the command may run. A package that it names may need any other. */
 export async function buildScriptsOf({ calls, reader }: Caller): Promise<string> {
-  const manifests = await Promise.all(
-    calls
-      .filter(({ program }) => program === 'cargo')
-      .map((call) => ({ ...call, words: [], operands: [] }))
-      .map((call) => manifestsOfCall(call, WITH_PATH_DEPENDENCIES, '/', reader)),
-  );
-  const scripts = manifests.flat().map(({ path }) => reader.text(resolve(path, '../build.rs')));
-  return (await Promise.all(scripts)).join('\n');
+  const scripts = calls.map(async (call) => {
+    const script = BUILD_SCRIPTS.get(call.program);
+    if (script === undefined) return [];
+    const ofAll = { ...call, words: [], operands: [] };
+    const manifests = await manifestsOfCall(ofAll, script.beside, '/', reader);
+    return Promise.all(manifests.map(({ path }) => reader.text(resolve(path, '..', script.name))));
+  });
+  return (await Promise.all(scripts)).flat().join('\n');
 }

@@ -3,7 +3,14 @@
 import { join } from 'node:path';
 import { fillScript, quoteWord, textOfBytes } from '../../util/index.ts';
 import type { PrepareStep } from '../../protocol/sync/tree-session.ts';
-import FUNCTIONS from './copy.sh' with { type: 'text' };
+import { COPIED_BUILDS } from '../../toolchains/tables/builds.ts';
+import SCRIPT from './copy.sh' with { type: 'text' };
+
+const BUILDS = [...COPIED_BUILDS.values()];
+const FUNCTIONS = fillScript(SCRIPT, {
+  is_mark: BUILDS.map((build) => `-name ${quoteWord(build.programsBeside)}`).join(' -o '),
+  subfolders: BUILDS.flatMap((build) => build.subfolders.map(quoteWord)).join(' '),
+});
 
 const wordOf = (tree: string, path: string): string => quoteWord(join(tree, textOfBytes(path)));
 
@@ -14,7 +21,7 @@ const wordOf = (tree: string, path: string): string => quoteWord(join(tree, text
  */
 export function copyBuildLine(trees: readonly string[], to: string, path: string): string {
   const folders = [to, ...trees].map((tree) => wordOf(tree, path));
-  return `${fillScript(FUNCTIONS)}\ncopy_build ${folders.join(' ')}`;
+  return `${FUNCTIONS}\ncopy_build ${folders.join(' ')}`;
 }
 
 /**
@@ -26,7 +33,7 @@ export function afterRemoving(tree: string, paths: readonly string[], step: Prep
   if (paths.length === 0) return step.run;
   const words = paths.map((path) => wordOf(tree, path));
   const needsThemGone = step.tool === 'poetry' || step.is_configured === true;
-  const remove = needsThemGone ? 'rm -rf --' : `${fillScript(FUNCTIONS)}\nempty`;
+  const remove = needsThemGone ? 'rm -rf --' : `${FUNCTIONS}\nempty`;
   return `${remove} ${words.join(' ')} && {\n${step.run}\n}`;
 }
 
@@ -46,5 +53,5 @@ export function copyLine(
     ...files.map((path) => `same ${both(path)}`),
     ...makes.map((path) => `copy ${both(path)}`),
   ];
-  return `${fillScript(FUNCTIONS)}\n${steps.join(' &&\n')}`;
+  return `${FUNCTIONS}\n${steps.join(' &&\n')}`;
 }

@@ -26,16 +26,16 @@ empty() {
 same() {
   cmp -s -- "$1" "$2" || { [ ! -e "$1" ] && [ ! -e "$2" ]; }
 }
-# Lists the files in the folders of Cargo's profiles in $1, also those for other platforms, and in their examples.
+# Lists the files in those folders of the build $1 that get programs, also for other platforms.
 profile_files() {
-  find "$1" -maxdepth 3 -name .cargo-lock | while IFS= read -r lock; do
-    for folder in "${lock%/*}" "${lock%/*}/examples"; do
-      [ ! -d "$folder" ] || find "$folder" -maxdepth 1 -type f
+  find "$1" -maxdepth 3 \( @is_mark@ \) | while IFS= read -r mark; do
+    for name in . @subfolders@; do
+      [ ! -d "${mark%/*}/$name" ] || find "${mark%/*}/$name" -maxdepth 1 -type f
     done
   done
 }
-# Removes the programs and libraries that Cargo has made of another work tree's sources, since a test would pass on them.
-# Cargo links them again. Other files stay: a dependency's build script may have put them there, and will not run again.
+# Removes the programs and libraries that were made of another work tree's sources, since a test would pass on them.
+# The tool links them again. Other files stay: a dependency's build script may have put them there, and will not run again.
 remove_products() {
   profile_files "$1" | while IFS= read -r file; do
     case ${file##*/} in
@@ -46,7 +46,7 @@ remove_products() {
     rm -f -- "$file" || return
   done
 }
-# Replaces the build folder $1 by the first of the further ones that Cargo has marked (bford.info/cachedir), and that has
+# Replaces the build folder $1 by the first of the further ones that its tool has marked (bford.info/cachedir), and that has
 # at most 2 GiB: to copy more may take longer than to build.
 copy_build() {
   to=$1; shift

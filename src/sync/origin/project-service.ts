@@ -61,7 +61,7 @@ import {
   whyProjectStays,
 } from './placement-terms.ts';
 import { ProducingJobs, staleProductsNotice } from './products-elsewhere.ts';
-import { programsOfCargoTests } from './programs-of-tests.ts';
+import { programsOfTests } from './programs-of-tests.ts';
 import { decisionsOf, fromOwnFolder, patternOf, rootsOf, settingsOf } from './joined-folders.ts';
 import { withoutLaterMembers } from './later-members.ts';
 import { type ProjectRegistry, PROJECTS_MAX } from './project-registry.ts';
@@ -201,7 +201,7 @@ export class ProjectService {
       canRunHere,
       hasSlots,
       reasonOfBundle: canRunHere && mayMakeBundle ? await whyBundleStays(scanned, env) : null,
-      programsOfTests: programsOfCargoTests(scanned, submission),
+      programsOfTests: programsOfTests(scanned, submission),
       acceptsAnyPlatform: spec.requires.os === 'any',
       isForModel: spec.from_mcp === true,
       machinesRouteOs: () => currentRouteOs(home.config, config),

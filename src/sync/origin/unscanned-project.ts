@@ -2,7 +2,7 @@
 // that needs a scan.
 import { relative } from 'node:path';
 import { bytesOfText, holdsPath, messageOf, nothingRun, type Variables } from '../../util/index.ts';
-import type { CargoTest } from '../../commands/index.ts';
+import type { BuildingTest } from '../../commands/index.ts';
 import type { Classification } from '../../commands/rules/classify.ts';
 import { isLive } from '../../commands/rules/lasting-jobs.ts';
 import type { PlacementRequest } from '../../commands/rules/placement-request.ts';
@@ -37,7 +37,7 @@ export type CommandFacts = ClassifiedCommand &
     /** It makes no product that a missing secret would spoil unseen. */
     readonly mayGoWithoutSecrets?: boolean;
     readonly programMaking?: ProgramMaking;
-    readonly cargoTests?: readonly CargoTest[];
+    readonly buildingTests?: readonly BuildingTest[];
     readonly endsInCheck?: boolean;
   };
 

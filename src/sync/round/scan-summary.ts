@@ -3,9 +3,9 @@ import { realpathSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { posix } from 'node:path';
 import { ifThere, UNREADABLE } from '../../platform/files/if-there.ts';
-import type { Homes } from '../../protocol/mesh/hello.ts';
 import { type Entries, ignoredRootOfEntry, type Entry } from '../../protocol/sync/file-entry.ts';
 import { nameOf } from '../../protocol/sync/tree-path.ts';
+import { RECORDED_HOMES } from '../../toolchains/tables/builds.ts';
 import { bytesOfText, textOfBytes } from '../../util/index.ts';
 import { nativePath, readByteText } from '../files/byte-files.ts';
 import { isCompiledSource, isDotnetProject } from '../rules/machine-code.ts';
@@ -57,9 +57,12 @@ export function summaryOfScan(scan: ScanHere, root: string): ScanSummary {
 }
 
 const compiledSourcesIn = pathSearch<Entry>((_, path) => isCompiledSource(path));
-const cargoLocksIn = pathSearch<Entry>(
-  (entry, path) => nameOf(path) === 'Cargo.lock' && (ignoredRootOfEntry(entry) ?? path) === path,
-);
+const HOMES_BY_LOCKS = RECORDED_HOMES.map((home) => ({
+  ...home,
+  locksIn: pathSearch<Entry>(
+    (entry, path) => nameOf(path) === home.lockfile && (ignoredRootOfEntry(entry) ?? path) === path,
+  ),
+}));
 const dotnetProjectsIn = pathSearch<Entry>(
   (entry, path) => isDotnetProject(path) && ignoredRootOfEntry(entry) === null,
 );
@@ -106,19 +109,15 @@ function summarize(scan: ScanHere, root: string): ScanSummary {
   };
 }
 
-/**
- * Cargo notes where the sources of fetched packages lie, and compiles them again if that changes
- * (github.com/rust-lang/cargo/blob/00b9882b9c/src/cargo/core/compiler/fingerprint/mod.rs).
- * CMake, configure and Meson note the tools and libraries that they have found, also in the home.
- */
+/** CMake, configure and Meson note the tools and libraries that they have found, also in the home. */
 function homesRecordedBy(root: string, entries: Entries): Survey['recordedHomes'] {
   const textOf = (path: string): string => readByteText(`${root}/${path}`) ?? '';
-  const hasFetchedPackages = (lock: string): boolean => /^source = /m.test(textOf(lock));
   const namesHome = (file: string): boolean =>
     mentionsPath(replaceRoot(textOf(file), root, '.'), bytesOfText(homedir()));
 
-  const homes: (keyof Homes)[] = [];
-  if (cargoLocksIn(entries).some(hasFetchedPackages)) homes.push('cargo');
+  const homes = HOMES_BY_LOCKS.filter(({ locksIn, holding }) =>
+    locksIn(entries).some((lock) => holding.test(textOf(lock))),
+  ).map(({ key }) => key);
   if (buildTreeFilesIn(entries).some(namesHome)) homes.push('account');
   return homes;
 }

@@ -42,7 +42,7 @@ import { FILE_COST_BYTES } from '../rules/sent-dependencies.ts';
 import type { ScanHere } from '../scan/scan-types.ts';
 import type { ScanRefusal } from '../thread/executor-interface.ts';
 import type { SendCost, SendCosts, Survey, SurveyRequest } from '../thread/origin-interface.ts';
-import { cratesIn } from './cargo-crates.ts';
+import { testedPackagesIn } from './tested-packages.ts';
 import { hashesOfLockfiles } from './lockfile-hash.ts';
 import { programsOlderIn } from './notices/old-programs.ts';
 import { type ScanSummary, summaryOfScan } from './scan-summary.ts';
@@ -108,7 +108,7 @@ async function surveyOfScan(
     costsWithoutTree: cachedCosts(scan, summary, NO_TREE, request.budget),
     costsWithTree: trees.map((tree) => cachedCosts(scan, summary, tree, request.budget)),
     olderPrograms: await olderProgramsOn(request.nodesWithTree, store, scan.entries),
-    crates: cratesIn(bytesOfText(project.root), scan.entries),
+    testedPackages: testedPackagesIn(bytesOfText(project.root), scan.entries),
   };
 }
 

@@ -2,6 +2,7 @@
 // These rules name such differences. Each text completes the sentence "the node …".
 import type { Facts, OsName } from '../../protocol/mesh/facts.ts';
 import type { Homes } from '../../protocol/mesh/hello.ts';
+import { RECORDED_HOMES } from '../../toolchains/tables/builds.ts';
 import { escapeControls } from '../../util/index.ts';
 
 type Machine = Pick<Facts, 'os' | 'tools' | 'overridden'>;
@@ -74,11 +75,6 @@ function firstMisfit(
   return null;
 }
 
-const HOME_NAMES: Readonly<Record<keyof Homes, string>> = {
-  account: 'its home folder',
-  cargo: "Cargo's packages",
-};
-
 /**
  * Names a folder that the project's builds record, and that has another path on a node; null if
  * there is none. A build that came from there would be made anew here, or would not find its tools.
@@ -91,6 +87,6 @@ export function homeDifference(
   const differing = recorded.find((home) => here[home] !== there[home]);
   if (differing === undefined) return null;
 
-  const name = HOME_NAMES[differing];
+  const name = RECORDED_HOMES.find(({ key }) => key === differing)?.title ?? 'its home folder';
   return escapeControls(`has ${name} at ${there[differing]} instead of ${here[differing]}`);
 }

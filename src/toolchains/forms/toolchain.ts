@@ -1,5 +1,6 @@
 // What meshwork can know of a toolchain. The files that this one imports explain the inner fields. In
 // a `string` that lists names, blanks separate them.
+import type { CopiedBuild, ProgramsOfTests, RecordedHome } from './builds.ts';
 import type {
   Commands,
   EditorCalls,
@@ -11,7 +12,7 @@ import type {
 } from './commands.ts';
 import type { DependencyRecipe } from './dependency-recipe.ts';
 import type { PathRoles } from './path-roles.ts';
-import type { ServerClients } from './server-clients.ts';
+import type { PackageManifests, ServerClients } from './server-clients.ts';
 import type { ToolReads } from './tool-reads.ts';
 import type { VersionProbe } from './version-probe.ts';
 import type { Wrapper } from './wrapper.ts';
@@ -102,6 +103,10 @@ export interface Program {
   readonly tasks?: Tasks;
   /** With this and its selector in `suite-paths.ts`, a pass of a suite holds for some of its tests. */
   readonly tests?: TestSyntax;
+  readonly programsOfTests?: ProgramsOfTests;
+  readonly copiedBuild?: CopiedBuild;
+  /** A file that it runs when it builds a package. */
+  readonly buildScript?: { readonly name: string; readonly beside: PackageManifests };
   /** Its words with which it stays here, if no pattern of `bound` can say them. Blanks join them. */
   readonly isBoundBy?: RegExp;
   /** With `--browser`, it needs a browser, and stays here. */
@@ -122,6 +127,11 @@ interface MachineCode {
   readonly madeBy: Readonly<Record<string, Maker>>;
   /** The last names of the files in which a build notes its platform, or absolute paths. */
   readonly buildState?: string;
+  /** What it keeps for itself in a folder that has `mark`, by paths from there. Two machines' are never mixed. */
+  readonly ownFiles?: readonly { readonly mark: string; readonly paths: RegExp }[];
+  /** The programs that only it starts, after it has built them. */
+  readonly ownPrograms?: readonly RegExp[];
+  readonly recordedHomes?: readonly RecordedHome[];
 }
 
 /**

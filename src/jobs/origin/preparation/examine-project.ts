@@ -2,9 +2,9 @@
 // machine, such as a file outside of the project or a server on localhost.
 import { join } from 'node:path';
 import {
+  buildingTestsAmong,
   buildScriptsOf,
   buildsGoByOs,
-  cargoTestsAmong,
   type CoverageTool,
   coverageWithAbsolutePaths,
   findLocalServers,
@@ -80,7 +80,7 @@ export async function examineProject(
     mayGoWithoutSecrets: mayGoWithout(command),
     programUse: programUseOf(classified.purpose, caller.calls, command.projectLists),
     programMaking: programMakingOf(caller.calls),
-    cargoTests: cargoTestsAmong(caller.calls),
+    buildingTests: buildingTestsAmong(caller.calls),
     endsInCheck: endsInCheck(classified.invocations, command.projectLists),
     needsBuildForCtest: runsCtestWithoutBuilding(caller.calls),
     toolsOfOthers: caller.toolsOfOthers,

@@ -4,6 +4,7 @@
 // never configured the folder and so has nothing of its own to lose.
 import type { Entry } from '../../../protocol/sync/file-entry.ts';
 import { folderOf, nameOf } from '../../../protocol/sync/tree-path.ts';
+import { fromToolchains } from '../../../toolchains/tables/collect.ts';
 import { isBuildState } from '../machine-code.ts';
 import type { RoundScope } from './carried-products.ts';
 import { OLDEST_US } from './file-times.ts';
@@ -29,11 +30,8 @@ export interface DueFile {
 const TOOL_FILE =
   /(?:^|\/)(?:(?:CMakeFiles|\.cmake|meson-(?:private|info|logs))\/|(?:Makefile|compile_commands\.json|(?:cmake_install|CTestTestfile|CPack\w*)\.cmake)$)|\.(?:d|Po|Plo|mk|ninja)$/;
 
-/**
- * What Cargo keeps beside `.fingerprint`, except programs. Its crates fit only those that they were
- * compiled with, so two machines' must not be mixed.
- */
-const CARGO_FILE = /^\/(?:(?:\.fingerprint|build|incremental)\/|deps\/.*\.)/;
+const OWN_FILES = fromToolchains(({ machineCode }) => machineCode?.ownFiles);
+const OWN_PROGRAMS = fromToolchains(({ machineCode }) => machineCode?.ownPrograms);
 
 /**
  * A restore of dotnet writes these files beside project.assets.json. They name packages by their paths
@@ -42,13 +40,16 @@ const CARGO_FILE = /^\/(?:(?:\.fingerprint|build|incremental)\/|deps\/.*\.)/;
 const NUGET_FILE = /\.nuget\.(?:cache|dgspec\.json|g\.props|g\.targets)$|\.assets\.cache$/;
 
 export function isToolFile(entries: RoundScope['there'], path: string): boolean {
-  const isCargos = (folder: string): boolean =>
-    CARGO_FILE.test(path.slice(folder.length)) && entries.has(`${folder}/.fingerprint`);
+  const isOwnFileIn = (folder: string): boolean =>
+    OWN_FILES.some(
+      ({ mark, paths }) =>
+        paths.test(path.slice(folder.length)) && entries.has(`${folder}/${mark}`),
+    );
   return (
     isBuildState(path) ||
     TOOL_FILE.test(path) ||
     NUGET_FILE.test(path) ||
-    foldersAbove(path).some(isCargos)
+    foldersAbove(path).some(isOwnFileIn)
   );
 }
 
@@ -171,8 +172,6 @@ export function configuredFromLaterSources(
 }
 
 const EXECUTABLE_BITS = 0o111;
-/** Only Cargo starts these, and it builds them first. */
-const CARGO_TEST = /\/(?:deps|examples)\/[^/]+-[\da-f]{16}$/;
 
 export const isExecutable = (entry: Entry | undefined): boolean =>
   ((fileOf(entry)?.mode ?? 0) & EXECUTABLE_BITS) !== 0;
@@ -186,7 +185,7 @@ export function programsThere(scope: RoundScope): string[] {
   const { there } = scope;
   return builtThere(scope)
     .filter((path) => isProgramIn(there, path))
-    .filter((path) => !isToolFile(there, path) && !CARGO_TEST.test(path))
+    .filter((path) => !isToolFile(there, path) && !OWN_PROGRAMS.some((own) => own.test(path)))
     .toSorted((one, other) => foldersAbove(one).length - foldersAbove(other).length);
 }
 

@@ -50,5 +50,5 @@ export const SURVEY: Survey = {
   costsWithoutTree: lacking(PROJECT_BYTES),
   costsWithTree: [],
   olderPrograms: [],
-  crates: [],
+  testedPackages: {},
 };
