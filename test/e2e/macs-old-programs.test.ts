@@ -273,6 +273,14 @@ describe.skipIf(lacks('make', 'gcc'))('two Macs that each keep their own build',
     ranOn('laptop', await machines.on('laptop', root, 'node --test'));
   });
 
+  it('a downloaded tool that is the same on both Macs is not set aside after an edit', async () => {
+    const root = machines.project(FILES);
+    for (const machine of ['laptop', 'desk'] as const)
+      ranOn(machine, await machines.on(machine, root, 'cat /bin/true > app; chmod +x app'));
+    await edit(root, 0);
+    ranOn('laptop', await machines.on('laptop', root, 'sh test.sh'));
+  });
+
   const besideJob = sharedRun(async () => {
     const root = await outdatedOnLaptop(0);
     const waits = 'touch begun; until [ -e go ]; do sleep 0.1; done; ./app';
