@@ -42,6 +42,7 @@ import { freshStat } from '../files/fresh-stat.ts';
 import { copyWithHoles, writeFileWithHoles, writeWithHoles } from '../files/sparse-files.ts';
 import { runAtOnce } from '../files/time-slice.ts';
 import { pathIn, type TreeFolders } from '../files/tree-folders.ts';
+import { isNumberedVersion } from '../rules/round/early-arrivals.ts';
 import { isText } from '../rules/round/merge-kinds.ts';
 import { foldersAbove } from '../rules/round/path-states.ts';
 import { hasDependencyName } from '../rules/sent-dependencies.ts';
@@ -219,7 +220,11 @@ export class Placer {
   }
 
   #placeFolder(dest: Destination, entry: FolderEntry): PlacingResult {
-    if (dest.stat?.isDirectory() === true) return this.#setFolderMode(dest, entry);
+    if (dest.stat?.isDirectory() === true) {
+      // If a run has taken it since the scan, the next scan must find it new on both sides.
+      const isTaken = dest.seen === undefined && isNumberedVersion(dest.path);
+      return !isTaken && this.#setFolderMode(dest, entry);
+    }
     if (!this.#isAsSeen(dest, entry)) return false;
 
     const noteDone = this.#removeOld(dest, 'replaced');

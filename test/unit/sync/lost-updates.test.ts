@@ -96,3 +96,36 @@ it('an item does not fail for a database that is open here, but its batch is tol
     notice_facts: { lost_update: expect.stringContaining('rows.db') },
   });
 });
+
+/** A round sees the folder on both sides while it is empty, so the run that ends last overwrites. */
+async function inOneFolder(folder: string, options: JobOptions) {
+  const p = await nodes.project(FILES);
+  await p.here.only(BEFORE);
+  const job = await p.start('n1', options);
+  await job.only(`mkdir ${folder} ${p.root}/${folder}`);
+  await job.round();
+  await job.only(`echo there > ${folder}/model`);
+  return job.end();
+}
+
+it('a batch is told that two runs have taken one numbered version', async () => {
+  expect(await inOneFolder('out/version_0', ITEM)).toMatchObject({
+    notice_facts: { lost_update: expect.stringContaining('out/version_0') },
+  });
+});
+
+it('a script fails if a run here has taken the same numbered version', async () => {
+  expect((await inOneFolder('out/version_0', {})).error?.message).toContain('out/version_0');
+});
+
+it('the items of a batch may each make a folder that they share', async () => {
+  expect(await inOneFolder('out/fold_0', ITEM)).not.toHaveProperty('notice_facts.lost_update');
+});
+
+it('a script may move a file into a numbered version that it has made alone', async () => {
+  const p = await nodes.project(FILES);
+  await p.here.only(BEFORE);
+  const job = await p.start('n1');
+  await job.only('mkdir out/version_0 && mv out/seen out/version_0');
+  expect((await job.end()).error).toBeUndefined();
+});

@@ -5,7 +5,7 @@ import { nameOf } from '../../../protocol/sync/tree-path.ts';
 import { bytesOfText } from '../../../util/index.ts';
 import { isBuildState } from '../../rules/machine-code.ts';
 import { pinsProject } from '../../rules/newest-products.ts';
-import { hasScript } from '../../rules/round/early-arrivals.ts';
+import { hasScript, isNumberedVersion } from '../../rules/round/early-arrivals.ts';
 import { SQLITE_HEAD, wasWritten } from '../../rules/round/job-products.ts';
 import {
   type AtomicUnits,
@@ -64,6 +64,32 @@ export function isRivalResult(situation: Situation, units: AtomicUnits, path: st
   if (!hasScript(situation.jobs) || situation.states.agreed.has(path)) return false;
   const isScratch = CACHE_FOLDER.test(path) || !pinsProject({ path, files: 1, bytes: 0 });
   return !isScratch && !isOfTool(situation, path) && !units.has(path);
+}
+
+/**
+ * Notes the numbered folders that both sides have taken within one round. The run that saves last then
+ * overwrites the other's files after they have arrived, which no later round can tell from an update.
+ */
+export function noteRivalFolders({ report, request }: Round, { states, jobs }: Situation): void {
+  if (request.isSecondCopy || !hasScript(jobs)) return;
+
+  const { agreed, here, there } = states;
+  const isMadeTwice = (path: string): boolean =>
+    !agreed.has(path) && here.get(path)?.kind === 'folder' && there.get(path)?.kind === 'folder';
+  // A round that repeats a move has made the folder above it by itself.
+  const isOfMove = (folder: string): boolean =>
+    agreed.keys().some((path) => path.startsWith(`${folder}/`));
+  const folders = [...states.changed].filter(
+    (path) => isMadeTwice(path) && isNumberedVersion(path) && !isOfMove(path),
+  );
+  if (folders.length === 0) return;
+
+  if (jobs.some(({ isItemOfBatch }) => isItemOfBatch)) return doubtUpdates({ report }, folders);
+  report.notify(
+    'conflict',
+    `runs here and on ${request.nodeName} have both taken ${namesOfPaths(folders)}, and may overwrite ` +
+      "each other's files: start them a few seconds apart, or give each a folder of its own",
+  );
 }
 
 /** Notes the files of which the plan keeps the work of only one side, if a batch ran in the tree. */

@@ -1,5 +1,5 @@
 // The third step of a round saves what placing the plan would destroy.
-import { noteLostUpdates } from '../notices/lost-updates.ts';
+import { noteLostUpdates, noteRivalFolders } from '../notices/lost-updates.ts';
 import type { Round } from '../running-round.ts';
 import type { Situation } from '../situation.ts';
 import type { Decided } from './decide.ts';
@@ -21,5 +21,6 @@ export async function shelveChanges(
   const unsteady = new Set([...decided.unsteady, ...unstored, ...unstoredRecords]);
   const shelved = { ...decided, plan, postponed, unsteady };
   noteLostUpdates(round, situation, shelved);
+  noteRivalFolders(round, situation);
   return shelved;
 }

@@ -18,6 +18,9 @@ import { renamedFolders } from './renames.ts';
 /** If more folders come or go at once in one ignored folder, something is being unpacked there. */
 const FOLDERS_AT_ONCE_MAX = 64;
 
+/** Each run of a training takes the next free folder of such a name, and expects to have it alone. */
+export const isNumberedVersion = (path: string): boolean => /\/version_\d+$/.test(path);
+
 type Jobs = readonly Pick<JobInTree, 'purpose' | 'isLive'>[];
 
 /** Whether one of the jobs is neither a check, a build nor live. */
