@@ -4,6 +4,7 @@ import { answerCommand } from '../secrets/answer-advice.ts';
 import { isProxy } from './local-ports.ts';
 import type { PassedOn } from './sent-variables.ts';
 import { choiceForSkipped } from './undecided-variables.ts';
+import { listsGpus } from './variable-tables.ts';
 
 const NAMES_SHOWN_MAX = 5;
 const TOOLCHAIN_NAMES_SHOWN_MAX = 20;
@@ -53,7 +54,8 @@ export function noticesOf(
   const outside = passed.outside.filter(({ name }) => !isSent(name) && isMentioned(name));
   const ifFound = Object.keys(passed.ifFound).filter(isMentioned);
   const tooMuch = passed.tooMuch.filter(isMentioned);
-  const ofMachine = passed.ofMachine.filter(isMentioned);
+  // The GPU's driver reads its variable, so no source needs to name that.
+  const ofMachine = passed.ofMachine.filter((name) => listsGpus(name) || isMentioned(name));
   const secrets = [
     ...new Set([...passed.secrets.filter(isMentioned), ...(unanswered?.names ?? [])]),
   ];

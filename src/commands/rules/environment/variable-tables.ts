@@ -151,9 +151,11 @@ export const fitsOnePlatform = (name: string, value: string): boolean =>
 export const describesLoginMachine = (name: string): boolean =>
   isOfInstallation(name) || (namesToolFolder(name) && !name.startsWith('npm_config_'));
 
+export const listsGpus: NameTest = (name) => name.endsWith('_VISIBLE_DEVICES');
+
 /** An index or an id of a GPU means another one on a node, or none. '' and -1 hide those of any. */
 export const choosesGpu = (name: string, value: string): boolean =>
-  name.endsWith('_VISIBLE_DEVICES') && /^(?:\d|GPU-|MIG-)/.test(value);
+  listsGpus(name) && /^(?:\d|GPU-|MIG-)/.test(value);
 
 export const choosesEngine = (name: string): boolean => isEngineName(name) || isEngineAddress(name);
 

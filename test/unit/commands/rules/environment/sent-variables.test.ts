@@ -82,8 +82,10 @@ describe('what goes to another node', () => {
     expect(undecidedVariables(submitter(SECOND_GPU))).toEqual([]);
   });
 
-  test('a notice says how to send the index of a GPU', () => {
-    expect(noticesOf(filterEnv(submitter(SECOND_GPU))).notices).toEqual([
+  test('a notice says how to send the index of a GPU, which only libraries read', () => {
+    const isMentioned = (): boolean => false;
+
+    expect(noticesOf(filterEnv(submitter(SECOND_GPU)), isMentioned).notices).toEqual([
       expect.stringMatching(/CUDA_VISIBLE_DEVICES; `--env NAME`/),
     ]);
   });
