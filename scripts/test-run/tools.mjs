@@ -3,7 +3,7 @@
 
 export const NPM_TOOLS = {
   pnpm: ['pnpm@10.33.0'],
-  // The first pnpm that keeps global packages in its store, and the newest.
+  // The first pnpm that keeps global packages in its store, and a recent one.
   'pnpm-11': ['pnpm@11.0.0'],
   'pnpm-12': ['pnpm@12.31.0'],
   // From version 12 on, npm skips install scripts that nobody has approved.

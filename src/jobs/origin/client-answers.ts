@@ -73,11 +73,7 @@ function schedulerStatusOf(
 ): JobStatus | null {
   if (active.stage.at === 'scheduled') return shared.origin.statusOf(active.job, atMs);
   if (!isFromEarlierDaemon(active)) return null;
-  return statusFromJournal(
-    active.entry,
-    'is taken over: the daemon of this node started again',
-    atMs,
-  );
+  return statusFromJournal(active.entry, 'goes on after a restart of the daemon', atMs);
 }
 
 export type ClientState = Extract<JobEvent, { kind: 'state' }>['state'];
