@@ -1,7 +1,7 @@
 // Says whether a file of the project is a secret, and why. All that judges files asks here, through
 // a scan. What follows from the user's decisions is left to `secret-filter.ts`.
 import type { Stats } from 'node:fs';
-import type { SecretKind } from '../../commands/rules/secrets/secret-contents.ts';
+import { ANY_PASSWORD, type SecretKind } from '../../commands/rules/secrets/secret-contents.ts';
 import {
   classifySecret,
   isOfAgentOrEditor,
@@ -99,6 +99,13 @@ export const mayBeSecret = (file: Candidate): boolean =>
   file.modeComparedWith !== undefined ||
   [file.path, ...originalsOf(file.path)].some((path) => classifySecret(path, true) !== 'plain');
 
+interface Reading {
+  readonly readsBinary: boolean;
+  readonly onlyKeys?: boolean;
+  /** Others can't read the file, so a password in it counts even if it does not look random. */
+  readonly isClosed?: boolean;
+}
+
 /** It outlasts changes of the rules, so each version of a file is read once. */
 export class SecretFinder {
   readonly #root: string;
@@ -138,7 +145,7 @@ export class SecretFinder {
 
     // Settings can be told by what they hold, but the rows of a dump can't.
     const isClosed = this.#isClosed(file, readFrom);
-    const found = this.#search(isClosed ? { ...file, isSearched: true } : file, readFrom);
+    const found = this.#search(file, readFrom, isClosed);
     if (found !== null || !isClosed || !isDump(file.path)) return found;
     return this.#isWrittenByJob(readFrom) ? null : 'private mode';
   }
@@ -181,8 +188,8 @@ export class SecretFinder {
     return this.#findingIn(path, readFrom, stat, { readsBinary: true })?.kind ?? null;
   }
 
-  #search(file: Candidate, readFrom: string): SecretKind | null {
-    const onlyKeys = !file.isSearched;
+  #search(file: Candidate, readFrom: string, isClosed: boolean): SecretKind | null {
+    const onlyKeys = !file.isSearched && !isClosed;
     if (onlyKeys && (file.mayHoldKey !== true || this.#holdsData(folderOf(readFrom)))) return null;
 
     const bytesMax = onlyKeys ? KEY_BYTES_MAX : SEARCHED_BYTES_MAX;
@@ -191,7 +198,7 @@ export class SecretFinder {
 
     // A swap file of vim has the lines of a text between NULs.
     const readsBinary = originalsOf(readFrom).length > 0;
-    const finding = this.#findingIn(file.path, readFrom, stat, { readsBinary, onlyKeys });
+    const finding = this.#findingIn(file.path, readFrom, stat, { readsBinary, onlyKeys, isClosed });
     return finding === null || this.#isOutputOfJob(readFrom, finding.hash) ? null : finding.kind;
   }
 
@@ -199,12 +206,9 @@ export class SecretFinder {
     path: string,
     readFrom: string,
     stat: Stats,
-    {
-      readsBinary,
-      onlyKeys = false,
-    }: { readonly readsBinary: boolean; readonly onlyKeys?: boolean },
+    { readsBinary, onlyKeys = false, isClosed = false }: Reading,
   ): Finding | null {
-    const key = `${path}\0${readFrom}\0${onlyKeys}`;
+    const key = `${path}\0${readFrom}\0${onlyKeys}\0${isClosed}`;
     const known = this.#versions.get(key);
     if (known !== undefined && isSameStamp(known, stat)) return known.finding;
 
@@ -214,7 +218,8 @@ export class SecretFinder {
     const text = savedText(bytes);
     const isRead = readsBinary || !text.includes('\0');
     const mayHoldSecret = isRead && (!onlyKeys || WHOLE_KEY.test(text));
-    const kind = mayHoldSecret ? secretInFile(path, text.replaceAll('\0', '\n')) : null;
+    const shown = mayHoldSecret ? secretInFile(path, text.replaceAll('\0', '\n')) : null;
+    const kind = shown ?? (isClosed && ANY_PASSWORD.test(text) ? 'private mode' : null);
     const finding = kind === null ? null : { kind, hash: hashOf(bytes) };
 
     // A second change in the same tick of the clock would leave the stamp as it is.

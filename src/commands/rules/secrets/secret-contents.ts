@@ -56,6 +56,10 @@ export function secretIn(text: string): SecretKind | null {
   return hasRandomSetting(text) ? 'named value' : null;
 }
 
+/** A setting or URL with a password. Templates have those too, so this alone makes no secret. */
+export const ANY_PASSWORD =
+  /pass(?:word|wd|phrase)["']?[ \t]{0,40}[:=>]|:\/\/[^\s/:@]{0,128}:[^\s/@]{1,256}@/i;
+
 function hasRandomLogin(text: string): boolean {
   for (const { groups = {} } of text.matchAll(URL_LOGIN))
     if (looksRandom(groups['password'] ?? groups['token'] ?? '')) return true;

@@ -133,6 +133,19 @@ test.each(['config.json', 'runs/1/config.json'])(
   },
 );
 
+test.each(['password: Summer2026!', 'DB_PASSWD = "hunter2"', 'url: postgres://ada:summer@db/app'])(
+  'ignored settings with the mode 600 and `%s` need a decision',
+  async (text) => {
+    const { facts } = await withPrivateFile('database.yml', text).scan();
+    expect(facts).toMatchObject({ undecided: ['database.yml'] });
+  },
+);
+
+test('ignored settings with the mode 600 travel if they only count passes and tokens', async () => {
+  const made = withPrivateFile('runs/1/metrics.yaml', 'passed: 12\nnum_tokens: 512');
+  expect(outOf(await made.scan())).toEqual({});
+});
+
 test('the mode 600 says nothing if the tracked files have it, too', async () => {
   const made = withPrivateFile('prod.sql');
   chmodSync(made.at('.gitignore'), 0o600);
