@@ -29,6 +29,9 @@ export function sharedRuns<T>(work: (name: string) => Promise<T>): (name?: strin
     notBegun.delete(name);
     return work(name);
   };
-  return (name = '') =>
-    notBegun.getOrInsertComputed(name, () => queue.run(name, () => begin(name)));
+  return (name = '') => {
+    const run = notBegun.get(name) ?? queue.run(name, () => begin(name));
+    notBegun.set(name, run);
+    return run;
+  };
 }
