@@ -1,5 +1,5 @@
 import { spawnSync } from 'node:child_process';
-import { existsSync, readFileSync, realpathSync, writeFileSync } from 'node:fs';
+import { appendFileSync, existsSync, readFileSync, realpathSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { nextSecondBegins } from '../fixtures/apples-make.ts';
@@ -232,6 +232,8 @@ describe.skipIf(lacks('make', 'gcc'))('two Macs that each keep their own build',
     const root = machines.project(FILES);
     await machines.on('laptop', root, 'make test');
     await edit(root, exitCode);
+    // A program with the same bytes on both Macs would not be outdated.
+    appendFileSync(join(root, 'main.c'), 'int is_edited = 1;\n');
     await machines.on('desk', root, 'make');
     return root;
   }
